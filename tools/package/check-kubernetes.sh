@@ -239,6 +239,8 @@ step_upgrade() {
   admin certs invite nodes 5 >invitation
   kubectl create secret generic gtstore-invitation --from-file=nodes=invitation
   add_writer
+  # Its nodes are ready before they reach each other.
+  await "health to be well" admin health
   use_manifests new
   writing upgrade
   await "the Service's full name" service_answers gtstore.shop.svc.cluster.local /readyz

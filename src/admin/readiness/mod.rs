@@ -112,7 +112,7 @@ impl Readiness {
     /// Whether the verdict depends on the manager's view. A node alone cannot tell dead peers from a partition.
     pub fn needs_manager(&self, facts: &Facts) -> bool {
         let Some(report) = facts.report.as_ref().filter(|_| !self.has_recovered) else { return false };
-        facts.cannot_serve().is_some() || report.awaited.iter().any(|&peer| is_down(&facts.status, peer))
+        facts.cannot_serve().is_some() || facts.awaited(report).any(|peer| is_down(&facts.status, peer))
     }
 }
 
@@ -125,13 +125,19 @@ impl Facts {
         }
     }
 
+    /// The peers that a starting node has yet to compare its copies with, or to reach. In a new cluster there is nothing
+    /// to compare, but a peer's name may not resolve for a while.
+    fn awaited(&self, report: &SelfReport) -> impl Iterator<Item = NodeId> {
+        let unreached = self.other_owners().filter(|row| row.health != Health::Up).map(|row| row.node);
+        report.awaited.iter().copied().chain(unreached)
+    }
+
     /// What a node has yet to do after its start. It does not wait for peers that are down.
     fn recovery_left(&self, report: &SelfReport) -> Vec<String> {
         let is_away = |peer| {
             is_down(&self.status, peer) && self.manager.as_ref().is_none_or(|manager| is_down(manager, peer))
         };
-        let awaited: BTreeSet<NodeId> =
-            report.awaited.iter().copied().filter(|&peer| !is_away(peer)).collect();
+        let awaited: BTreeSet<NodeId> = self.awaited(report).filter(|&peer| !is_away(peer)).collect();
         let comparing = (!awaited.is_empty())
             .then(|| format!("it has just started, and has yet to catch up with {}", names(&awaited)));
         let learning = (report.learners > 0)
@@ -142,11 +148,12 @@ impl Facts {
             .collect()
     }
 
-    /// Says that a node has damaged or outdated copies, if the others can replace them. Otherwise the wait might never
+    /// Says that a node has damaged copies, if the others can replace them. Otherwise the wait might never
     /// end, and a shard that is damaged at all its owners would keep them all out of the load balancer.
     fn repair_left(&self, report: &SelfReport) -> Option<String> {
         let (table, withheld) = (self.table.as_ref()?, &report.condition.withheld);
-        let has_source = !withheld.sectors.is_empty()
+        let is_damaged = |row: &NodeStatus| row.node == self.status.observer && row.vitals.damaged > 0;
+        let has_source = self.status.nodes.iter().any(is_damaged)
             && withheld.keyspaces.iter().all(|&keyspace| table.copies_of(keyspace).now > 1)
             && self.other_owners().all(|row| row.health == Health::Up && row.vitals.damaged == 0);
         has_source

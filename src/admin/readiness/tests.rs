@@ -78,6 +78,12 @@ fn a_dead_owner_is_not_awaited_but_one_that_others_hear_is() {
 }
 
 #[test]
+fn a_node_with_nothing_to_compare_still_waits_to_reach_the_owners_that_others_hear() {
+    assert_eq!(are_ready(0, [facts(&[UP, UP, Health::CutOff], &[])]), [false]);
+    assert_eq!(are_ready(0, [with_manager(&[UP; 3], facts(&[UP, UP, DOWN], &[]))]), [false]);
+}
+
+#[test]
 fn a_node_stays_ready_while_fallbacks_make_up_a_quorum() {
     let looks = [[UP; 4], [UP, DOWN, DOWN, UP], [UP, DOWN, DOWN, DOWN], [UP; 4]].map(|all| facts(&all, &[]));
     assert_eq!(are_ready(0, looks), [true, true, false, true]);
@@ -160,6 +166,7 @@ fn a_starting_node_waits_for_a_repair_that_the_others_can_make() {
         let mut facts = facts(healths, &[]);
         facts.report.as_mut().unwrap().condition.withheld =
             [(KeyspaceId(0), SectorId(0))].into_iter().collect();
+        facts.status.nodes[0].vitals.damaged = 1;
         facts.status.nodes[1].vitals.damaged = elsewhere;
         facts
     };

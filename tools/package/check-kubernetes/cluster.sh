@@ -123,7 +123,7 @@ init() {
   start kube-apiserver --watch-cache=false --etcd-servers http://127.0.0.1:2379 --advertise-address $machine \
     --cert-dir "$settings" --token-auth-file "$settings/tokens.csv" --service-cluster-ip-range 10.96.0.0/24 \
     --service-account-issuer here --service-account-key-file "$settings/accounts.key" \
-    --service-account-signing-key-file "$settings/accounts.key"
+    --service-account-signing-key-file "$settings/accounts.key" --kubelet-preferred-address-types InternalIP
   until kubectl get --raw /readyz >/dev/null 2>&1; do sleep 2; done
   start kube-controller-manager "$login" --leader-elect=false --secure-port 0
   start kube-scheduler "$login" --leader-elect=false --secure-port 0
