@@ -24,7 +24,7 @@ first_process() {
 run() {
   local id
   id=$(first_process) || fail "no Kubernetes runs in $state"
-  nsenter --target "$id" --net --mount --uts --wdns="$PWD" env KUBECONFIG="$state/etc/kubeconfig" \
+  nsenter --target "$id" --net --mount --uts --pid --wdns="$PWD" env KUBECONFIG="$state/etc/kubeconfig" \
     KUBECACHEDIR="$state/lib/kubectl" no_proxy='*' NO_PROXY='*' "$@"
 }
 
