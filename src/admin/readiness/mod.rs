@@ -125,8 +125,8 @@ impl Facts {
         }
     }
 
-    /// The peers that a starting node has yet to compare its copies with, or to reach. In a new cluster there is nothing
-    /// to compare, but a peer's name may not resolve for a while.
+    /// The peers that a starting node has yet to compare its copies with, or to reach. In a new cluster there is
+    /// nothing to compare, but a peer's name may not resolve for a while.
     fn awaited(&self, report: &SelfReport) -> impl Iterator<Item = NodeId> {
         let unreached = self.other_owners().filter(|row| row.health != Health::Up).map(|row| row.node);
         report.awaited.iter().copied().chain(unreached)

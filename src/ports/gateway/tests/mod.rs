@@ -155,6 +155,7 @@ impl Node {
                 Node::Holds(0)
                 | Node::IsAnew
                 | Node::IsBesideSilence
+                | Node::Manages(_)
                 | Node::HoldsOneBehindMany
                 | Node::Follows,
                 DataRequest::Get { .. },
