@@ -167,6 +167,7 @@ down() {
       for container in $($runc list --quiet); do $runc delete --force "$container"; done' 2>/dev/null || true
     kill -KILL "$id"
     while [ -e "/proc/$id/ns/mnt" ]; do sleep 0.2; done
+    rmdir /sys/fs/cgroup/{,*/}k8s.io 2>/dev/null || true
   fi
   [ ! -e "$state/etc/kubeconfig" ] || rm -rf "${state:?}"/{lib,pid,etc/apiserver.*}
 }
