@@ -6,11 +6,12 @@ mod erasures;
 mod keyspaces;
 mod late;
 mod membership;
+mod probes;
 mod transactions;
 
 use super::*;
 use crate::limits::HTTP_VALUE_BYTES_MAX;
-use gtstore_access::admin::{AccessReply, AccessRequest};
+use gtstore_access::admin::AccessRequest;
 use gtstore_protocol::http::{Decoder, Part, Response};
 use gtstore_protocol::limits::FIGURE_STEP_MS;
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
@@ -23,7 +24,7 @@ use gtstore_protocol::wire::client::{
     ClientRequest, ClusterStatus, DataReply, DataRequest, DataResult, DumpEntry, Effect, Figures, NodeStatus,
     ProcessFigures, Provenance, Reason, Status, Version,
 };
-use gtstore_protocol::wire::group::{GroupView, ManagerView, State};
+use gtstore_protocol::wire::group::State;
 use gtstore_protocol::wire::hello::Server;
 use gtstore_protocol::wire::relay::Served;
 use gtstore_protocol::wire::{SelfReport, Vitals, encode_table};
@@ -176,8 +177,7 @@ impl Node {
             _ if let Node::Manages(state) = self
                 && *request == AccessRequest::Managers.message() =>
             {
-                let own = ManagerView { addr: "m:1".to_owned(), id: DiskUuid(0), state, why: String::new() };
-                AccessReply::Managers(GroupView { managers: vec![own], ..GroupView::default() }).message()
+                probes::sole_manager(state)
             }
             _ if let gtstore_protocol::wire::client::Request::EditKeyspace(id, edit) =
                 gtstore_protocol::wire::client::Request::at_manager(request) =>
@@ -494,15 +494,6 @@ const CASES: &[Case] = &[
     ("get", "/v1/openapi.json", "/v1/openapi.json?x", "", ONE, 400),
     ("get", "/metrics", "/metrics", "", ONE, 200),
     ("get", "/metrics", "/metrics?x", "", ONE, 400),
-    ("get", "/healthz", "/healthz", "", ONE, 200),
-    ("get", "/healthz", "/healthz?x", "", ONE, 400),
-    ("get", "/readyz", "/readyz", "", ONE, 200),
-    ("get", "/readyz", "/readyz?x", "", ONE, 400),
-    ("get", "/readyz", "/readyz", "", Node::Waits, 503),
-    ("get", "/readyz/group", "/readyz/group", "", Node::Manages(State::Acting), 200),
-    ("get", "/readyz/group", "/readyz/group?x", "", Node::Manages(State::Acting), 400),
-    ("get", "/readyz/group", "/readyz/group", "", ONE, 404),
-    ("get", "/readyz/group", "/readyz/group", "", Node::Manages(State::Joining), 503),
     ("get", "/", "/", "", ONE, 200),
     ("get", "/", "/?key=k", "", ONE, 200),
     ("get", "/", "/?key=k", "", NONE, 500),
@@ -560,6 +551,7 @@ fn the_api_is_what_its_file_says() {
         .chain(membership::CASES)
         .chain(erasures::CASES)
         .chain(activity::CASES)
+        .chain(probes::CASES)
     {
         let response = Bench::new(node).ask(&head(method, target), body);
         let text = String::from_utf8_lossy(&response.body);
