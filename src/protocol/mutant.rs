@@ -95,6 +95,8 @@ mutants! {
     JoinBesideAbsent,
     /// The moves to a new node go on although it has become unreachable.
     KeepStalledJoin,
+    /// A new node gets sectors, and keeps its moves, although its disk is full or stalled.
+    JoinWithoutDisk,
     /// An empty node at a dead member's address joins beside it, and does not take its place.
     IgnoreSuccessor,
     /// An empty node takes a dead member's place although the old directory may have the last copy of a write.

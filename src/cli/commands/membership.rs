@@ -286,7 +286,8 @@ Stages that a node which is lost for good is evicted, and its copies rebuilt fro
 other owners: on NEW, a node that waits or a member; else on whichever nodes have most room for
 them. Once that is applied the dead node is not let in again: should it come back, it ends at
 once, with its data untouched. Refused (6) while it answers, or the manager or any member hears
-it: have it leave, or stop its process first.
+it: have it leave, or stop its process first. An empty node under the dead one's name or address
+takes its place by itself where that is safe; this command then succeeds all the same.
 
 To put a new machine in the place of node 3, copying nothing but what that node had:
   gtstore-storage --manual ...          on the new machine, with an empty directory

@@ -19,7 +19,7 @@ pub(crate) const ARRIVALS_GAP_MS: u64 = 5000;
 pub(crate) const MEMBERS_AWAITED_MS: u64 = 30_000;
 /// How long a node may be silent before the manager shows it as down, in milliseconds.
 pub const REPORT_STALE_MS: u64 = 2000;
-/// How long a joining node and an owner may fail to hear each other before the moves to that node are cancelled, in
+/// How long a joining node may refuse writes or be cut off from an owner before the moves to it are cancelled, in
 /// milliseconds. It outlasts a quick restart, and a cancel costs only the sectors that were in flight.
 pub(crate) const JOIN_STALL_MS: u64 = 3000;
 /// How often a manager sends its heartbeat to the others, in milliseconds.

@@ -9,7 +9,7 @@ use gtstore_protocol::limits::MEMBERS_MAX;
 use gtstore_protocol::limits::members::{MESH_MEMBERS_MAX, REPORT_MS};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{Level, Member, MemberState, Table, check_descent};
-use gtstore_protocol::types::{ConnId, DiskUuid, Epoch, Incarnation, Instant, NodeId, Now};
+use gtstore_protocol::types::{ConnId, DiskUuid, Epoch, Incarnation, Instant, NodeId, Now, Room};
 use gtstore_protocol::wire::manager::{DiskSpace, Join, ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::{Vitals, decode_table};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +42,7 @@ pub(super) struct Seen {
     has_reported: bool,
     pub(super) vitals: Vitals,
     pub(super) space: Option<DiskSpace>,
-    /// Peers that do not answer this node.
+    /// Peers that do not answer this node, and the node itself if it is new and takes no writes.
     silent: BTreeSet<NodeId>,
     pub(super) incarnation: Incarnation,
     pub(super) starts: u32,
@@ -120,9 +120,16 @@ impl Members {
             .is_some_and(|seen| seen.has_reported && seen.vitals.damaged == 0 && seen.vitals.forgetful == 0)
     }
 
+    /// Whether a new member has reported that it takes no writes.
+    pub(super) fn refuses_writes(&self, node: NodeId) -> bool {
+        self.seen
+            .get(&node)
+            .is_some_and(|seen| seen.vitals.room != Room::Enough || seen.silent.contains(&node))
+    }
+
     /// Whether `node` has not reported `other` as silent.
     pub(super) fn may_hear(&self, node: NodeId, other: NodeId) -> bool {
-        self.seen.get(&node).is_none_or(|seen| !seen.silent.contains(&other))
+        node == other || self.seen.get(&node).is_none_or(|seen| !seen.silent.contains(&other))
     }
 
     /// Whether `node` is up and has heard `other` well after the manager last did.

@@ -10,10 +10,11 @@
 //! cancelled move may have been dropped since.
 
 use super::io::Output;
+use super::succession::after_evictions;
 use super::{Manager, ReplyAddress, TOO_LATE};
 use crate::limits::{ARRIVALS_GAP_MS, EPOCH_GAP_MS, PLAN_SETTLE_MS};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::change::{enact, stage};
+use gtstore_protocol::ring::change::{enact, repeats_evictions, stage};
 use gtstore_protocol::ring::{Change, ChangeError, Member, MemberState, Slot, Table, validate};
 use gtstore_protocol::types::{ConnId, Epoch, Instant, NodeId, Now, SectorId};
 use gtstore_protocol::wire::client::{ClusterCommand, SectorLoad};
@@ -220,12 +221,14 @@ impl Manager {
             }
             ClusterCommand::Revert => next.staged.clear(),
             ClusterCommand::Apply { epoch } => {
-                if epoch != self.table.epoch {
+                let needs_review = !repeats_evictions(next);
+                if needs_review && epoch != self.table.epoch {
                     return Err(ChangeError::MovedOn { epoch: self.table.epoch.0 });
                 }
                 // Also refuse if earlier commands for this same table have changed the plan, since the operator has not
                 // reviewed that either.
-                if (&next.staged, &next.members) != (&self.table.staged, &self.table.members) {
+                if needs_review && (&next.staged, &next.members) != (&self.table.staged, &self.table.members)
+                {
                     return Err(ChangeError::MovedOn { epoch: next.epoch.0 });
                 }
                 let weights = FormerWeights::before(next);
@@ -284,7 +287,7 @@ impl Manager {
         if let Some(node) = gets.filter(is_away) {
             return Err(ChangeError::Other(format!("node {node} is away: start it first")));
         }
-        gets.map_or(Ok(()), |node| self.check_heard(now, node))?;
+        gets.map_or(Ok(()), |node| self.check_fit(now, node))?;
         let may_be_back = |node| self.table.present().any(|(id, _)| id == node) && !self.table.is_lost(node);
         match change {
             Change::Leave(node) | Change::Weight { node, weight: 0 }
@@ -341,7 +344,8 @@ impl Manager {
             self.check_sides(now, table, &next)?;
             return self.check_room(now, &next).map(|()| (next, away));
         }
-        let (next, left_out) = self.planned(now, before, table, |away| enact(table, heat, away))?;
+        let (next, left_out) =
+            self.planned(now, before, &after_evictions(table), |away| enact(table, heat, away))?;
         let leaves = |change: &Change| matches!(change, Change::Leave(_) | Change::Weight { weight: 0, .. });
         let is_rebuilt = |change: &Change| matches!(change, Change::Replace { by: None, .. });
         let (leaves, is_rebuilt) = (table.staged.iter().any(leaves), table.staged.iter().any(is_rebuilt));
@@ -383,13 +387,17 @@ impl Manager {
                 | MemberState::Removed) => state,
             };
         }
-        // A staged change that names a departed node could never be applied, and would block the others.
+        // A staged change that names a departed node could never be applied, and would block the others. The
+        // replacement of an evicted node can be, and a script may be about to apply it.
         let members = &next.members;
-        let is_gone = |node: NodeId| {
-            let state = members.get(&node).map(|member| member.state);
-            matches!(state, Some(MemberState::Left | MemberState::Removed))
-        };
-        next.staged.retain(|change| !change.nodes().any(is_gone));
+        let state = |node: NodeId| members.get(&node).map(|member| member.state);
+        next.staged.retain(|&change| {
+            change.nodes().all(|node| match state(node) {
+                None | Some(MemberState::Left) => false,
+                Some(MemberState::Removed) => matches!(change, Change::Replace { dead, .. } if dead == node),
+                Some(_) => true,
+            })
+        });
     }
 }
 

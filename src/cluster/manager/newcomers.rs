@@ -1,11 +1,11 @@
 //! Keeps new members from costing a key its quorum.
 //!
-//! A moving slot counts only when both its nodes reply. So a move to a node that does not reply takes one copy out of
-//! every quorum, although that node holds nothing.
+//! A moving slot counts only when both its nodes reply. So a move to a node that does not reply, or that refuses
+//! writes, takes one copy out of every quorum, although that node holds nothing.
 //!
 //! ```text
-//! admitted --it and every owner that is up report that they hear each other--> gets sectors
-//! gets sectors --it and an owner do not hear each other for JOIN_STALL_MS--> its moves are cancelled, as if admitted
+//! admitted --it takes writes, and it and every owner that is up report that they hear each other--> gets sectors
+//! gets sectors --one of these has been untrue for JOIN_STALL_MS--> its moves are cancelled, as if admitted
 //! ```
 //! Nothing here is durable: a restarted manager learns it again from the reports. See `docs/design/replication.md`,
 //! "Joins".
@@ -17,21 +17,39 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{ChangeError, Level, Member, MemberState, Slot, Table};
 use gtstore_protocol::types::{Instant, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// What the manager remembers about the joins in progress.
 #[derive(Debug, Default)]
 pub(super) struct Newcomers {
     /// When the joins are next checked; `None` while no member is joining.
     pub(super) check_at: Option<Instant>,
-    /// For each joining member that is cut off from an owner, since when it has been.
-    cut_off_since: BTreeMap<NodeId, Instant>,
+    /// For each joining member that has a [`Stall`], since when it has had one.
+    stalled_since: BTreeMap<NodeId, Instant>,
     /// The dead members whose successors must wait. Each has been logged once.
     pub(super) spared: BTreeSet<NodeId>,
 }
 
+/// Why a new member cannot count toward quorums.
+enum Stall {
+    /// It and an owner that is up do not hear each other.
+    CutOff { node: NodeId, owner: NodeId },
+    /// It replies, but stores nothing.
+    RefusesWrites(NodeId),
+}
+
+impl fmt::Display for Stall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Stall::CutOff { node, owner } => write!(f, "nodes {node} and {owner} do not hear each other"),
+            Stall::RefusesWrites(node) => write!(f, "node {node} takes no writes"),
+        }
+    }
+}
+
 impl Manager {
-    /// The new members that must get no sectors now: they and the owners are not known to hear each other, or they wait
-    /// to take a dead member's place.
+    /// The new members that must get no sectors now: they are not known to be [fit](Self::is_fit), or they wait to take
+    /// a dead member's place.
     pub(super) fn held_back(&self, now: Instant, table: &Table) -> BTreeSet<NodeId> {
         if !table.is_serving() {
             return BTreeSet::new();
@@ -40,13 +58,15 @@ impl Manager {
         let is_held_back = |&(node, member): &(NodeId, &Member)| {
             let is_empty = !owners.contains(&node);
             (is_empty || member.state == MemberState::Joining)
-                && (!self.is_heard(now, node, &holders) || (is_empty && self.awaits_succession(table, node)))
+                && (!self.is_fit(now, node, &holders)
+                    || (is_empty && self.awaits_succession(now, table, node)))
         };
         table.eligible().filter(is_held_back).map(|(node, _)| node).collect()
     }
 
-    /// Whether `node` is up, and it and all `holders` that are up have reported that they hear each other.
-    pub(super) fn is_heard(&self, now: Instant, node: NodeId, holders: &BTreeSet<NodeId>) -> bool {
+    /// Whether `node` is up and takes writes, and it and all `holders` that are up have reported that they hear each
+    /// other.
+    pub(super) fn is_fit(&self, now: Instant, node: NodeId, holders: &BTreeSet<NodeId>) -> bool {
         if self.planted.is(Mutant::JoinUnheard) {
             return true;
         }
@@ -58,27 +78,33 @@ impl Manager {
         self.members.is_up(node, now)
             && (up().next().is_some() || others().next().is_none())
             && up().chain([node]).all(has_tried)
-            && self.cut_off_from(now, node, holders).is_none()
+            && self.stall_of(now, node, holders).is_none()
     }
 
-    /// A holder that is up, and that does not hear `node` or is not heard by it.
-    fn cut_off_from(&self, now: Instant, node: NodeId, holders: &BTreeSet<NodeId>) -> Option<NodeId> {
-        let misses = |one, other| self.members.is_up(one, now) && !self.members.may_hear(one, other);
-        let mut up = holders.iter().copied().filter(|&it| it != node && self.members.is_up(it, now));
-        up.find(|&holder| misses(holder, node) || misses(node, holder))
+    fn stall_of(&self, now: Instant, node: NodeId, holders: &BTreeSet<NodeId>) -> Option<Stall> {
+        let is_up = |node| self.members.is_up(node, now);
+        if is_up(node) && self.members.refuses_writes(node) && !self.planted.is(Mutant::JoinWithoutDisk) {
+            return Some(Stall::RefusesWrites(node));
+        }
+        let misses = |one, other| is_up(one) && !self.members.may_hear(one, other);
+        let mut up = holders.iter().copied().filter(|&it| it != node && is_up(it));
+        up.find(|&owner| misses(owner, node) || misses(node, owner))
+            .map(|owner| Stall::CutOff { node, owner })
     }
 
-    /// Refuses an operator's change that gives sectors to a new member which is cut off from an owner.
-    pub(super) fn check_heard(&self, now: Instant, node: NodeId) -> Result<(), ChangeError> {
+    /// Refuses an operator's change that gives sectors to a new member whose join would stall.
+    pub(super) fn check_fit(&self, now: Instant, node: NodeId) -> Result<(), ChangeError> {
         let holders = holders(&self.table);
         let is_new = !holders.contains(&node) || is_joining(&self.table, node);
-        let Some(holder) = self.cut_off_from(now, node, &holders).filter(|_| is_new) else { return Ok(()) };
-        let text = format!("nodes {node} and {holder} do not hear each other");
-        Err(match self.members.is_recent(node, now) {
-            true => ChangeError::NotKnownYet(format!("{text} yet")),
-            false => ChangeError::Other(format!(
-                "{text}: check the address that node {node} advertises, and the network between them"
+        let Some(stall) = self.stall_of(now, node, &holders).filter(|_| is_new) else { return Ok(()) };
+        Err(match stall {
+            Stall::CutOff { .. } if self.members.is_recent(node, now) => {
+                ChangeError::NotKnownYet(format!("{stall} yet"))
+            }
+            Stall::CutOff { .. } => ChangeError::Other(format!(
+                "{stall}: check the address that node {node} advertises, and the network between them"
             )),
+            Stall::RefusesWrites(_) => ChangeError::Other(format!("{stall}: see `gtstore health`")),
         })
     }
 
@@ -138,12 +164,12 @@ impl Manager {
     }
 
     fn undo_stalled_joins(&mut self, now: Instant, next: &mut Table) {
-        let (holders, known) = (holders(next), std::mem::take(&mut self.newcomers.cut_off_since));
+        let (holders, known) = (holders(next), std::mem::take(&mut self.newcomers.stalled_since));
         let joining: Vec<NodeId> = next.members.keys().copied().filter(|&it| is_joining(next, it)).collect();
         for node in joining {
-            let Some(holder) = self.cut_off_from(now, node, &holders) else { continue };
+            let Some(stall) = self.stall_of(now, node, &holders) else { continue };
             let since = known.get(&node).copied().unwrap_or(now);
-            self.newcomers.cut_off_since.insert(node, since);
+            self.newcomers.stalled_since.insert(node, since);
             if now < since.after_ms(JOIN_STALL_MS) || self.planted.is(Mutant::KeepStalledJoin) {
                 continue;
             }
@@ -152,8 +178,7 @@ impl Manager {
             next.call_off(|old, new| new == node && holders.contains(&old) && self.members.is_up(old, now));
             if next.moves() < before {
                 log::warn!(
-                    "nodes {node} and {holder} do not hear each other: {} moves to node {node} are cancelled, and \
-                     begin again once they do",
+                    "{stall}: {} moves to node {node} are cancelled, and begin again once that has changed",
                     before - next.moves()
                 );
                 self.plan_soon(now);

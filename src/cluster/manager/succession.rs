@@ -1,4 +1,4 @@
-//! Lets an empty node take the place of the dead member whose address it has.
+//! Lets an empty node take the place of the dead member whose address or certificate name it has.
 //!
 //! The successor is a new member, so it inherits no vote. The dead member is evicted, and the planner gives its sectors
 //! to the successor, which is the member that lacks them. The old directory may be intact and merely not mounted. So
@@ -14,16 +14,31 @@ use gtstore_protocol::ring::{Change, Durability, Keyspace, Sector, Table};
 use gtstore_protocol::types::{Instant, NodeId};
 
 impl Manager {
-    /// Whether another member, which is not evicted, has this node's address. An operator who has staged the node's
-    /// join or that member's replacement has ended the wait.
-    pub(super) fn awaits_succession(&self, table: &Table, node: NodeId) -> bool {
+    /// Whether a new member has a namesake that is not evicted. An operator who has staged its join has ended the wait.
+    pub(super) fn awaits_succession(&self, now: Instant, table: &Table, node: NodeId) -> bool {
         !self.planted.is(Mutant::IgnoreSuccessor)
             && is_joining(table, node)
             && !table.staged.contains(&Change::Join(node))
-            && namesakes(table, node).any(|other| !is_being_replaced(table, other))
+            && !self.namesakes(now, table, node).is_empty()
     }
 
-    /// Evicts the dead members whose address a live member has taken, where that is safe.
+    /// The other members that may hold sectors, and have this node's address or the name of its certificate. A name
+    /// does not count if its nodes evidently share a certificate: there are more than two, or both are up.
+    fn namesakes(&self, now: Instant, table: &Table, node: NodeId) -> Vec<NodeId> {
+        let others = || table.present().filter(|&(other, it)| other != node && may_hold_sectors(it.state));
+        let addr = table.members.get(&node).map(|member| &member.addr);
+        let mut found: Vec<NodeId> = others().filter(|it| Some(&it.1.addr) == addr).map(|it| it.0).collect();
+        let named = self.access.named_like(node);
+        let mut named = others().map(|(other, _)| other).filter(|other| named.contains(other));
+        if let (Some(other), None) = (named.next(), named.next())
+            && !(self.members.is_up(node, now) && self.members.is_up(other, now))
+        {
+            found.push(other);
+        }
+        found
+    }
+
+    /// Evicts the dead members that have a successor, where that is safe.
     pub(super) fn grant_successions(&mut self, now: Instant, next: &mut Table) {
         let logged = std::mem::take(&mut self.newcomers.spared);
         let dead: Vec<NodeId> = next.members.keys().copied().filter(|&it| self.is_away(it, now)).collect();
@@ -32,7 +47,7 @@ impl Manager {
             let mut without = next.clone();
             give_up(&mut without, dead);
             let Err(why) = self.check_succession(now, next, &without, dead) else {
-                log::warn!("node {successor} has the address of dead node {dead}, and takes its place");
+                log::warn!("node {successor} takes the place of dead node {dead}");
                 *next = without;
                 // Plan in a later table: a slot's move cannot be cancelled and restarted in the same epoch.
                 self.plan_soon(now);
@@ -40,16 +55,16 @@ impl Manager {
             };
             if !logged.contains(&dead) {
                 log::warn!(
-                    "node {successor} has the address of dead node {dead}, and does not take its place: {why}. Start \
-                     node {dead} with its own directory, or run `gtstore cluster replace {dead} {successor} --apply` \
-                     if that is lost"
+                    "node {successor} does not take the place of dead node {dead}: {why}. Start node {dead} with its \
+                     own directory, or run `gtstore cluster replace {dead} {successor} --apply` if that is lost"
                 );
             }
             self.newcomers.spared.insert(dead);
         }
     }
 
-    /// The member that the owners reach at the address of `dead`, if nobody hears `dead` any more.
+    /// The namesake of `dead` that the owners reach, if nobody hears `dead` any more. A staged replacement is left to
+    /// the operator, who could not apply it after a change of the table.
     ///
     /// It must be new, or else `dead` must be: an empty node that ran while a directory was not mounted is dropped once
     /// that directory is back.
@@ -58,11 +73,12 @@ impl Manager {
         if !may_be_evicted || is_being_replaced(table, dead) {
             return None;
         }
-        let node = namesakes(table, dead).find(|&node| self.members.is_up(node, now))?;
+        let node =
+            self.namesakes(now, table, dead).into_iter().find(|&node| self.members.is_up(node, now))?;
         let (owners, holders) = (table.owners(), holders(table));
-        let takes_over = !owners.contains(&node) && self.awaits_succession(table, node);
+        let takes_over = !owners.contains(&node) && self.awaits_succession(now, table, node);
         let is_left_over = !owners.contains(&dead) && is_joining(table, dead);
-        let is_due = (takes_over || is_left_over) && self.is_heard(now, node, &holders);
+        let is_due = (takes_over || is_left_over) && self.is_fit(now, node, &holders);
         (is_due && self.check_dead(now, dead).is_ok()).then_some(node)
     }
 
@@ -102,11 +118,13 @@ impl Manager {
     }
 }
 
-/// The other members that have this node's address and may hold sectors.
-fn namesakes(table: &Table, node: NodeId) -> impl Iterator<Item = NodeId> {
-    let addr = table.members.get(&node).map(|member| &member.addr);
-    let there = table.present().filter(move |(_, it)| Some(&it.addr) == addr && may_hold_sectors(it.state));
-    there.map(|(other, _)| other).filter(move |&other| other != node)
+/// The table as it is once the staged evictions are applied, in which their successors wait no longer.
+pub(super) fn after_evictions(table: &Table) -> Table {
+    let mut after = table.clone();
+    for &dead in table.members.keys().filter(|&&node| is_being_replaced(table, node)) {
+        give_up(&mut after, dead);
+    }
+    after
 }
 
 fn is_being_replaced(table: &Table, node: NodeId) -> bool {

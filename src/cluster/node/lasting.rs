@@ -1,6 +1,7 @@
 //! Measures for how long the disk has not finished a sync, and for how long reaping has had a backlog.
 //!
-//! Both are sampled with each report to the manager. They go into the node's report on itself, and decide nothing.
+//! Both are sampled with each report to the manager. They go into the node's report on itself. A stall also undoes
+//! the node's join.
 
 use super::Node;
 use gtstore_engine::Ticket;

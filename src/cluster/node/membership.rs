@@ -15,7 +15,7 @@ use bytes::Bytes;
 use gtstore_engine::FileName;
 use gtstore_protocol::limits::members::REPORT_MS;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{Changes, Fault, Member, MemberState, Table, check_descent};
+use gtstore_protocol::ring::{Changes, Fault, Level, Member, MemberState, Table, check_descent};
 use gtstore_protocol::types::{ClusterId, Epoch, Health, KeyspaceId, NodeId};
 use gtstore_protocol::wire::hello::clusters_meet;
 use gtstore_protocol::wire::manager::{Join, ManagerToNode, NodeToManager};
@@ -144,7 +144,7 @@ impl Node {
         }
         let mut vitals = self.vitals();
         vitals.epoch = self.env.base.view.durable_table().map_or(Epoch(0), |table| table.epoch);
-        let silent = self.silent_peers();
+        let silent = self.silent_nodes();
         self.tell_manager(NodeToManager::Report { vitals, silent });
         self.report_space();
         self.report_arrivals();
@@ -154,19 +154,22 @@ impl Node {
         self.report_departure();
     }
 
-    /// The peers that do not answer. Between a joining node and its peers, one that has yet to answer counts too. The
+    /// The peers that do not answer. Between a new member and its peers, one that has yet to answer counts too. The
     /// manager can then take a single report as proof that the two hear each other.
-    fn silent_peers(&self) -> Vec<NodeId> {
-        let (peers, table) = (&self.env.peers, self.table().filter(|table| table.is_serving()));
-        let is_joining = |node: NodeId| {
+    ///
+    /// A new member lists itself while its disk is stalled or its memory is short, which its vitals do not show.
+    fn silent_nodes(&self) -> Vec<NodeId> {
+        let (peers, me) = (&self.env.peers, self.env.me());
+        let table = self.table().filter(|table| table.is_serving() && table.level >= Level::ELEVEN);
+        let is_new = |node: NodeId| {
             let member = table.and_then(|table| table.members.get(&node));
-            member.is_some_and(|member| member.state == MemberState::Joining)
+            member.is_some_and(|member| matches!(member.state, MemberState::Joining | MemberState::Waiting))
         };
-        let is_new = is_joining(self.env.me());
         let is_silent = |&peer: &NodeId| {
-            peers.health(peer) > Health::Suspected || (peers.is_awaited(peer) && (is_new || is_joining(peer)))
+            peers.health(peer) > Health::Suspected || (peers.is_awaited(peer) && (is_new(me) || is_new(peer)))
         };
-        peers.all().filter(is_silent).collect()
+        let refuses_writes = self.lasting.disk_stall_ms() > 0 || self.env.replica.pressure().refuses_puts();
+        peers.all().filter(is_silent).chain((refuses_writes && is_new(me)).then_some(me)).collect()
     }
 
     /// Asks the manager for a sign of life, if it belongs to a group and so may have been replaced. The connection to a

@@ -16,6 +16,7 @@ use gtstore_admin::plan::{called_off, json_plan, weights};
 use gtstore_admin::survey::{self, REPLY_TIMEOUT_MS};
 use gtstore_protocol::client::{Answer, Call, Error, ErrorKind, Target};
 use gtstore_protocol::http::{Method, Request, Response};
+use gtstore_protocol::ring::change::repeats_evictions;
 use gtstore_protocol::ring::{Change, Table};
 use gtstore_protocol::types::{Epoch, NodeId};
 use gtstore_protocol::wire::client::{
@@ -64,7 +65,7 @@ pub(super) fn apply(mut params: Params) -> Answered {
     params.finish()?;
     ask_table_of(Target::Manager, move |_, _, table| {
         // The safeguards must look at the very table that the manager will apply.
-        if table.epoch != epoch {
+        if table.epoch != epoch && !repeats_evictions(&table) {
             let text = format!("the table has epoch {} now, so review the plan again", table.epoch);
             return Err(problem(409, "plan_changed", &text));
         }

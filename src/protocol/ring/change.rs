@@ -135,7 +135,8 @@ pub fn stage(table: &mut Table, change: Change) -> Result<(), ChangeError> {
         return Err(ChangeError::Full);
     }
     let mut next = table.clone();
-    next.staged.retain(|staged| !is_undone_by(staged, &change));
+    let is_over = |staged: &Change| matches!(*staged, Change::Replace { dead, .. } if table.is_former(dead));
+    next.staged.retain(|staged| !is_undone_by(staged, &change) && !is_over(staged));
     next.staged.push(change);
     alter(&next, &BTreeSet::new())?;
     table.staged = next.staged;
@@ -174,6 +175,21 @@ pub fn enact(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Result<Tab
     }
     next.staged.clear();
     Ok(next)
+}
+
+/// Whether the staged changes only replace nodes that are evicted already, by nodes that have joined. The manager may
+/// have been quicker than the operator, and its rebuild keeps raising the epoch. Such a plan decides nothing, so it is
+/// applied whichever epoch was reviewed.
+#[doc(hidden)]
+#[must_use]
+pub fn repeats_evictions(table: &Table) -> bool {
+    let state = |node| table.members.get(&node).map(|member| member.state);
+    let is_repeated = |change: &Change| {
+        matches!(*change, Change::Replace { dead, by }
+            if matches!(state(dead), Some(Lost | Removed))
+                && by.is_none_or(|by| matches!(state(by), Some(Joining | Normal))))
+    };
+    !table.staged.is_empty() && table.staged.iter().all(is_repeated)
 }
 
 /// Whether `change` supersedes the `staged` one.
@@ -287,7 +303,9 @@ fn leave(next: &mut Table, node: NodeId) -> Result<(), ChangeError> {
 fn evict(next: &mut Table, dead: NodeId) -> Result<(), ChangeError> {
     match known(next, dead)?.state {
         Joining | Normal | Leaving | Waiting | Lost => give_up(next, dead),
-        state @ (Left | Removed) => return Err(ChangeError::Standing(dead, state, "owns nothing")),
+        // Evicting twice is harmless, and an operator cannot know whether the manager has been quicker.
+        Removed => {}
+        Left => return Err(ChangeError::Standing(dead, Left, "owns nothing")),
     }
     Ok(())
 }

@@ -24,8 +24,9 @@ pub enum NodeToManager {
     Report {
         /// The node's vitals. The epoch is that of its *durable* table.
         vitals: Vitals,
-        /// Peers that do not reply to this node. Between a joining node and its peers, that includes those that
-        /// have not replied yet. Usually empty; a report that lists some has its own frame kind.
+        /// Peers that do not reply to this node. Usually empty; a report that lists some has its own frame kind. From
+        /// level 11 on, a new member and its peers list each other until the first reply, and a new member lists itself
+        /// while it takes no writes.
         silent: Vec<NodeId>,
     },
     /// The node's disk space, sent with each report unless the disk has no size.

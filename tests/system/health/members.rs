@@ -66,6 +66,23 @@ fn the_last_copy_of_a_key_is_dropped_only_with_a_yes() {
 }
 
 #[test]
+fn an_empty_node_with_a_dead_members_certificate_takes_its_place_and_a_later_replace_succeeds() {
+    let mut cluster = Cluster::secure(3, 3);
+    let dead = cluster.status_of(&cluster.nodes[2].addr()).unwrap().observer;
+    cluster.ok(&["put", "k", "v"]);
+    cluster.nodes[2].kill();
+    let tls = cluster.tls("node-2");
+    cluster.add_node(&["--tls", tls.to_str().unwrap()]);
+    wait_until("the succession", || {
+        let status = cluster.status_of(&cluster.manager.addr())?;
+        status.nodes.iter().all(|row| row.node != dead).then_some(())
+    });
+    cluster.ok(&["cluster", "replace", &dead.to_string(), "--apply"]);
+    cluster.nodes[0].kill();
+    wait_until("the value", || cluster.store_from(3).get("k").ok().flatten());
+}
+
+#[test]
 fn replacing_one_of_three_nodes_moves_only_its_copies_and_names_its_certificate() {
     let mut cluster = Cluster::secure(3, 3);
     let dead = cluster.status_of(&cluster.nodes[2].addr()).unwrap().observer.to_string();

@@ -265,6 +265,13 @@ impl Access {
         }
     }
 
+    /// The nodes whose certificates have the same name as that of `node`, which is among them if it has one.
+    pub(super) fn named_like(&self, node: NodeId) -> BTreeSet<NodeId> {
+        let all = || self.unnamed.iter().chain(self.registry.list().names());
+        let name = all().find(|named| named.node == node).map(|named| &named.name);
+        all().filter(|named| Some(&named.name) == name).map(|named| named.node).collect()
+    }
+
     /// Queues the name of a node that has just been admitted, if the cluster's CA has issued its certificate.
     fn note_name(&mut self, now: Instant, conn: ConnId, node: NodeId) {
         self.unnamed.retain(|named| named.node != node);

@@ -3,7 +3,7 @@
 use super::*;
 use gtstore_engine::testing::SimDisk;
 use gtstore_protocol::ring::{MemberState, Slot};
-use gtstore_protocol::types::{DiskUuid, SectorId, WallMs};
+use gtstore_protocol::types::{DiskUuid, Room, SectorId, WallMs};
 use gtstore_protocol::wire::Vitals;
 use gtstore_protocol::wire::client::{ClientRequest, ClusterPlan};
 use gtstore_protocol::wire::manager::{Arrived, NodeToManager};
@@ -18,10 +18,12 @@ pub(super) struct Bench {
     pub(super) up: BTreeSet<u32>,
     /// The nodes that their peers can reach, whether or not they report to the manager.
     pub(super) heard: BTreeSet<u32>,
-    /// Pairs of nodes of which the first does not hear the second.
+    /// Pairs of nodes of which the first does not hear the second. A node that is paired with itself takes no writes.
     pub(super) deaf: BTreeSet<(u32, u32)>,
     /// Per node, the reported numbers of damaged copies and of copies that may lack writes.
     pub(super) incomplete: BTreeMap<u32, (u16, u32)>,
+    /// The nodes whose disks are full.
+    pub(super) full: BTreeSet<u32>,
     /// Each node's zone.
     zone: fn(u32) -> &'static str,
 }
@@ -48,6 +50,7 @@ impl Bench {
             heard: BTreeSet::new(),
             deaf: BTreeSet::new(),
             incomplete: BTreeMap::new(),
+            full: BTreeSet::new(),
             zone,
         };
         (1..=nodes).for_each(|node| bench.join(node));
@@ -109,7 +112,8 @@ impl Bench {
             let epoch = if is_joining { table.epoch } else { Epoch(1) };
             for node in self.up.clone() {
                 let (damaged, forgetful) = self.incomplete.get(&node).copied().unwrap_or_default();
-                let vitals = Vitals { epoch, bytes: 1024, damaged, forgetful, ..Vitals::default() };
+                let room = if self.full.contains(&node) { Room::Low } else { Room::Enough };
+                let vitals = Vitals { epoch, bytes: 1024, damaged, forgetful, room, ..Vitals::default() };
                 let unheard = self.deaf.iter().filter(|pair| pair.0 == node).map(|pair| NodeId(pair.1));
                 let message =
                     NodeToManager::Report { vitals, silent: unheard.chain(silent.clone()).collect() };

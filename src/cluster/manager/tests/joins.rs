@@ -77,6 +77,26 @@ fn a_join_that_stalls_is_undone_and_begins_again_when_the_node_is_back() {
 }
 
 #[test]
+fn a_join_is_undone_and_waits_while_the_new_disk_is_full_or_stalled() {
+    let faults: [fn(&mut Bench) -> bool; 2] =
+        [|bench| bench.full.insert(6), |bench| bench.deaf.insert((6, 6))];
+    for fault in faults {
+        for (planted, is_undone) in [(Planted::NONE, true), (Planted::one(Mutant::JoinWithoutDisk), false)] {
+            let mut bench = cluster(planted);
+            bench.join(6);
+            assert!(bench.copies(6) > 0);
+            fault(&mut bench);
+            bench.pass(10 * JOIN_STALL_MS);
+            assert_eq!((bench.state(6), bench.copies(6) == 0), (Joining, is_undone));
+            bench.full.clear();
+            bench.deaf.clear();
+            settle(&mut bench);
+            assert!(bench.state(6) == Normal && bench.copies(6) > 0);
+        }
+    }
+}
+
+#[test]
 fn a_join_leaves_the_sectors_of_an_absent_owner_until_it_is_back() {
     for (planted, is_spared) in [(Planted::NONE, true), (Planted::one(Mutant::JoinBesideAbsent), false)] {
         let mut bench = cluster(planted);
@@ -110,6 +130,33 @@ fn an_empty_node_takes_the_place_of_the_dead_member_at_its_address() {
     bench.die(5);
     come_in_place_of(&mut bench, 5, 6);
     assert_eq!(bench.state(5), Normal);
+}
+
+#[test]
+fn an_operators_replacement_succeeds_before_during_and_after_the_automatic_one() {
+    for by in [None, Some(NodeId(6))] {
+        for (staged_at, applied_at) in [(0, 0), (0, 2), (1, 1), (1, 2), (2, 2)] {
+            let (mut bench, mut epoch) = (cluster(Planted::NONE), Epoch(0));
+            let held = bench.copies(5);
+            bench.die(5);
+            // A damaged copy keeps the manager from acting at first.
+            bench.incomplete.extend((1..=4).map(|node| (node, (1, 0))));
+            come_in_place_of(&mut bench, 5, 6);
+            for step in 0..3 {
+                if step == staged_at {
+                    bench.command(ClusterCommand::Stage(Change::Replace { dead: NodeId(5), by }));
+                    epoch = bench.command(ClusterCommand::Plan).epoch;
+                }
+                if step == applied_at {
+                    bench.command(ClusterCommand::Apply { epoch });
+                }
+                bench.incomplete.clear();
+                if step == 0 { bench.pass(5000) } else { settle(&mut bench) }
+            }
+            assert_eq!((bench.state(5), bench.state(6)), (Removed, Normal));
+            assert!(bench.manager.table().staged.is_empty() && bench.copies(6).abs_diff(held) <= 1);
+        }
+    }
 }
 
 #[test]
