@@ -342,6 +342,13 @@ impl Node {
         self.engine().votes(shard).is_learner
     }
 
+    /// Whether this node's copy of a shard counts toward every quorum: it is complete, not in doubt, and votes.
+    #[must_use]
+    pub fn vouches_for(&self, shard: Shard) -> bool {
+        let replica = &self.env.replica;
+        !(replica.is_incomplete(shard) || replica.trust.is_in_doubt(shard) || self.is_learner(shard))
+    }
+
     /// The fence that the node has adopted, and the one that it enforces.
     pub fn fences(&self) -> (Fence, Fence) {
         (self.env.replica.fence(), self.env.replica.enforced_fence())

@@ -79,7 +79,7 @@ fn an_empty_node_with_a_dead_members_certificate_takes_its_place_and_a_later_rep
     });
     cluster.ok(&["cluster", "replace", &dead.to_string(), "--apply"]);
     cluster.nodes[0].kill();
-    wait_until("the value", || cluster.store_from(3).get("k").ok().flatten());
+    wait_until("the value", || cluster.store_from(3).get("k").ok());
 }
 
 #[test]

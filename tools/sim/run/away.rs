@@ -2,6 +2,7 @@
 //! with values and hints. The values are deleted, and keys with a short TTL are written. The others must take every
 //! write, and end up holding neither those keys nor hints. Then the member returns, and no deleted value may come back.
 
+use super::served::{NOTICE_US, Probe};
 use super::{HEAL_US, Run};
 use crate::process::ProcId;
 use crate::weather::send_away;
@@ -17,8 +18,6 @@ const ONE_IN: u64 = 4;
 const OLD_KEYS: usize = 12;
 const BRIEF_KEYS: usize = 40;
 const BRIEF_TTL_MS: u64 = 200;
-/// The time by which all nodes have noticed a failure.
-const NOTICE_US: u64 = 4_000_000;
 /// How long the member is away, in microseconds. The other nodes must have removed the deleted and expired keys by
 /// then.
 const AWAY_US: u64 = 50_000_000;
@@ -46,6 +45,7 @@ impl Run {
         self.world.note(|| format!("{away:?} will be away, with hints for {other:?}"));
         self.world.crash(other, false);
         self.pass(NOTICE_US);
+        self.check_served(Probe::Get, "a member is down");
         (0..OLD_KEYS).for_each(|at| self.must_write(&put(Item::new("", format!("old{at}")), "v")));
         self.pass(NOTICE_US);
         send_away(&mut self.world, &mut rng, away, AWAY_US);
@@ -54,6 +54,7 @@ impl Run {
             self.start(other);
         }
         self.pass(NOTICE_US);
+        self.check_served(Probe::Get, "a member is away, and another has returned");
         for at in 0..OLD_KEYS {
             self.must_write(&Call::Delete { item: Item::new("", format!("old{at}")), context: None });
         }

@@ -1,7 +1,6 @@
 //! The end of a run: faults heal, and the cluster must answer and converge.
 
 use super::{HEAL_US, Run};
-use crate::climate::Climate;
 use crate::swarm::Space;
 use crate::workload::{Driver, Op, Told, key_bytes};
 use gtstore_engine::{Kind, Outline, Stored, StoredSibling};
@@ -16,7 +15,7 @@ const DRAIN_US: u64 = 3_000_000;
 
 impl Run {
     pub(super) fn heal(&mut self) {
-        self.world.climate = Climate { clock_skew_ms: self.storm.clock_skew_ms, ..Climate::FAIR };
+        self.calm_down();
         self.world.blocked.clear();
         // Events that a pause has delayed stay delayed, so the wait below must outlast the longest pause.
         let paused_until = self.world.procs.iter().map(|process| process.paused_until).max().unwrap_or(0);
@@ -25,11 +24,7 @@ impl Run {
         }
         for proc in self.world.all() {
             let process = &mut self.world.procs[proc.0];
-            (process.paused_until, process.disk_slow_until) = (0, 0);
-            process.disk.set_capacity(None);
-            // Cancel a sync failure that was scheduled but has not happened yet.
-            process.sync_fails = false;
-            process.disk.fail_no_more();
+            process.paused_until = 0;
             if !process.is_up() && !self.weather.spares.contains(&proc) {
                 self.start(proc);
             }

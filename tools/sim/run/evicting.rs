@@ -3,6 +3,7 @@
 //!
 //! All copies are equal by then, so that nothing may be lost as long as one of a sector's owners lives.
 
+use super::served::{NOTICE_US, Probe};
 use super::{FORM_US, Run};
 use crate::process::ProcId;
 use crate::world::MANAGER;
@@ -47,6 +48,8 @@ impl Run {
         self.cut_one_off(&mut rng, &members);
         self.check_given_up(&given_up, "one member did not reach the manager");
         let victims = self.let_die(&mut rng, &table, members);
+        self.pass(NOTICE_US);
+        self.check_served(Probe::Put, "members have died");
         self.until(REBUILD_US, "not every sector of dead members was rebuilt", |run| {
             run.is_rebuilt(&victims)
         });
@@ -72,6 +75,7 @@ impl Run {
             others.iter().filter(|&&other| other != node).for_each(|&other| self.world.part(other, node));
         }
         self.pass(rng.range(CUT_OFF_US.0, CUT_OFF_US.1));
+        self.check_served(Probe::Put, "the manager is cut off");
         let pause_us = RETURN_US / silent.len().max(1) as u64;
         while !silent.is_empty() {
             let node = silent.swap_remove(rng.index(silent.len()));
@@ -88,6 +92,7 @@ impl Run {
         self.world.note(|| format!("the manager is cut off from {node:?} alone"));
         self.world.part(MANAGER, node);
         self.pass(EVICT_AFTER_MS * 1000 + RETURN_US);
+        self.check_served(Probe::Put, "a member does not reach the manager");
         self.world.blocked.clear();
         self.pass(RETURN_US);
     }

@@ -1,29 +1,21 @@
-//! Tests joins beside failures after the fault phase, in some seeds. A new node is unreachable, then fails while it
-//! gets its sectors, and an owner is down before or after that. In other seeds a node returns with an empty disk.
-//!
-//! Throughout, a key must be served if a write quorum of its settled owners is up. The check is sound because the
-//! network is calm, all copies are equal and vote, and the failure detectors have had their time.
+//! Tests joins beside failures after the fault phase, in some seeds. A new node is unreachable, then it or its disk
+//! fails while it gets its sectors, and an owner is down before or after that. In other seeds a node returns with an
+//! empty disk. Keys must be [served](super::served) throughout.
 
+use super::served::{NOTICE_US, Probe};
 use super::{HEAL_US, Run};
 use crate::process::ProcId;
-use crate::strong::KEYSPACE;
-use crate::workload::put;
 use crate::world::MANAGER;
 use gtstore_engine::testing::Rng;
-use gtstore_protocol::client::Item;
-use gtstore_protocol::ring::{MemberState, Slot};
+use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, MemberState, Table};
 use gtstore_protocol::types::NodeId;
 
 /// One in this many seeds runs this phase.
 const ONE_IN: u64 = 4;
-/// The time by which all nodes have noticed a failure.
-const NOTICE_US: u64 = 4_000_000;
-/// The time by which a join has begun, or a stalled one is undone.
+/// The time by which a join or a succession has begun, or a stalled join is undone.
 const JOIN_US: u64 = 10_000_000;
-/// The keys that each check writes in each keyspace.
-const PROBES: usize = 12;
-/// Attempts at one write. A client may still try the absent nodes first.
-const TRIES: usize = 4;
+/// How long a disk stalls. It outlasts the check that follows.
+const STALL_US: u64 = 3 * JOIN_US;
 
 impl Run {
     pub(super) fn join_beside_failures(&mut self) {
@@ -31,13 +23,13 @@ impl Run {
         let mut rng = Rng::new(self.settings.seed.rotate_left(27));
         let Some(table) = self.world.table().filter(|_| rng.once_in(ONE_IN)) else { return };
         let owners: Vec<ProcId> = table.owners().iter().filter_map(|&it| self.world.proc_of(it)).collect();
-        let has_second_copies = table.keyspaces.values().all(|keyspace| keyspace.settings.w > 1);
+        let has_second_copies = table.keyspaces.values().all(|keyspace| keyspace.settings.n > 1);
         let is_calm = table.staged.is_empty() && self.is_at_rest() && !self.world.has_hidden_rot();
         let Some(&owner) = rng.pick(&owners) else { return };
         if table.usual_n() < 3 || !is_calm || !self.broken.is_empty() {
             return;
         }
-        if has_second_copies && rng.once_in(2) {
+        if has_second_copies && rng.once_in(3) {
             self.return_empty(&mut rng, owner);
         } else {
             self.join_and_fail(&mut rng, owner);
@@ -58,36 +50,48 @@ impl Run {
         if self.comes_true(JOIN_US, |run| run.is_given_sectors(newcomer)) {
             self.broken.push("a new node was given sectors although no owner hears it".to_owned());
         }
-        self.check_served(newcomer, "a new node is unreachable");
+        self.check_served(Probe::Put, "a new node is unreachable");
 
         self.world.blocked.clear();
         // A node beside an absent owner may get nothing yet.
         self.comes_true(JOIN_US, |run| run.is_given_sectors(newcomer));
-        if rng.once_in(2) {
-            self.world.crash(newcomer, false);
-        } else {
-            self.cut_off(newcomer);
+        let process = &mut self.world.procs[newcomer.0];
+        match rng.below(4) {
+            0 => self.world.crash(newcomer, false),
+            1 => self.cut_off(newcomer),
+            2 => process.disk.set_capacity(Some(process.disk.used())),
+            _ => process.disk_stalled_until = self.world.now_us + STALL_US,
         }
         if self.world.procs[owner.0].is_up() {
             self.world.crash(owner, false);
         }
         self.pass(JOIN_US);
-        self.check_served(newcomer, "a join has stalled");
+        self.check_served(Probe::Put, "a join has stalled");
 
         self.world.blocked.clear();
+        self.calm_down();
         self.start(owner);
         self.start(newcomer);
     }
 
-    /// A member loses its disk, and its machine returns. No operator helps.
+    /// A member loses its disk, and its machine returns. It must take its own place, but not while a write that needs
+    /// only one copy may be on that disk.
     fn return_empty(&mut self, rng: &mut Rng, owner: ProcId) {
         let Some(dead) = self.world.node_id(owner) else { return };
         self.world.lose_for_good(owner);
         self.pass(rng.below(NOTICE_US));
         let successor = self.world.add_in_place_of(owner);
         self.start(successor);
-        self.pass(NOTICE_US);
-        self.check_served(successor, "a node has returned empty");
+        self.pass(JOIN_US);
+        self.check_served(Probe::Put, "a node has returned empty");
+        let Some(table) = self.world.table().cloned() else { return };
+        if self.world.is_no_member(dead) && has_single_writes(&table) {
+            self.broken
+                .push("an empty node has taken the place of what may be a write's only copy".to_owned());
+        }
+        for (&id, keyspace) in table.keyspaces.iter().filter(|(_, keyspace)| keyspace.settings.w == 1) {
+            self.world.ask_as_operator(Edit::Set(KeyspaceSettings { w: 2, ..keyspace.settings }).request(id));
+        }
         self.until(HEAL_US, "an empty node did not take the place of the dead member", |run| {
             run.world.state_of(dead) == Some(MemberState::Removed)
         });
@@ -99,39 +103,6 @@ impl Run {
         for other in self.world.all().filter(|&other| other != MANAGER && other != proc) {
             self.world.part(proc, other);
         }
-    }
-
-    /// Writes keys whose settled owners, without `newcomer`, are enough for a write quorum. Each write must succeed.
-    fn check_served(&mut self, newcomer: ProcId, when: &str) {
-        let keyspaces = if self.strong.is_some() { vec!["", KEYSPACE] } else { vec![""] };
-        let client = self.drivers[0].proc;
-        for keyspace in keyspaces {
-            for key in (0..PROBES).map(|at| format!("probe{at}")) {
-                let call = put(Item { strict: true, ..Item::new(keyspace, key.clone()) }, "v");
-                let is_refused = (0..TRIES).all(|_| {
-                    self.has_quorum(keyspace, &key, newcomer)
-                        && !matches!(self.ask(client, call.clone(), HEAL_US), Some(Ok(_)))
-                });
-                if is_refused {
-                    let text =
-                        format!("{keyspace:?} {key} is not served when {when}, although its owners are up");
-                    return self.broken.push(text);
-                }
-            }
-        }
-    }
-
-    /// Whether a write quorum of a key's settled owners is up. An operator's late move to a member that is down takes
-    /// its slot out of the quorum, which no rule about joins prevents.
-    fn has_quorum(&self, keyspace: &str, key: &str, newcomer: ProcId) -> bool {
-        let Some(table) = self.world.table() else { return false };
-        let Some((_, keyspace)) = table.keyspace(keyspace) else { return false };
-        let new = self.member_at(newcomer);
-        let is_up = |node| Some(node) != new && self.world.proc_of(node).is_some();
-        let counts =
-            |slot: &&Slot| is_up(slot.holder()) && slot.nodes().all(|it| Some(it) == new || is_up(it));
-        let slots = table.slots(table.sector_of(key.as_bytes()), keyspace.settings.n);
-        slots.iter().filter(counts).count() >= usize::from(keyspace.settings.w)
     }
 
     /// The newest member at a process's address.
@@ -149,4 +120,10 @@ impl Run {
     fn is_at_rest(&self) -> bool {
         self.world.table().is_some_and(|table| self.world.is_whole(table.present().count()))
     }
+}
+
+/// Whether any owner may be alone in having an acknowledged write on its disk.
+fn has_single_writes(table: &Table) -> bool {
+    let mut settings = table.keyspaces.values().map(|keyspace| keyspace.settings);
+    settings.any(|it| it.w == 1 && it.n == table.n && it.durability != Durability::Memory)
 }

@@ -8,6 +8,7 @@ mod joining;
 mod leaving;
 mod rebuilds;
 mod resizing;
+mod served;
 mod strong;
 mod transactions;
 
@@ -144,6 +145,8 @@ struct Run {
     broken: Vec<String>,
     quarantines: Quarantines,
     fresh: Rng,
+    /// While this is set, no process restarts and no partition ends.
+    is_lull: bool,
 }
 
 impl Run {
@@ -229,6 +232,7 @@ impl Run {
             broken: Vec::new(),
             quarantines: Quarantines::new(),
             fresh,
+            is_lull: false,
         }
     }
 
@@ -239,6 +243,7 @@ impl Run {
             self.begin_course();
             self.weather();
             resized_in_storm = self.world.course.done;
+            self.serve_in_lull();
             self.heal();
             self.count_owners();
             self.converge();
@@ -367,6 +372,7 @@ impl Run {
             }
             Some(Outside::Clocks) if stormy => self.change_clocks(),
             Some(Outside::Operator(deed)) => self.world.carry_out_deed(deed),
+            Some(Outside::Restart(_) | Outside::Reunite) if self.is_lull => {}
             Some(Outside::Restart(proc)) => self.start(proc),
             Some(Outside::Reunite) => self.world.blocked.clear(),
             Some(Outside::DiskRoom(proc)) => self.world.procs[proc.0].disk.set_capacity(None),
@@ -448,10 +454,11 @@ impl Run {
                 return Some(self.world.done.remove(at).2);
             }
             match self.world.step() {
-                Some(Outside::Restart(proc)) => self.start(proc),
+                Some(Outside::Restart(proc)) if !self.is_lull => self.start(proc),
                 Some(Outside::Operator(deed)) => self.world.carry_out_deed(deed),
                 Some(
                     Outside::Fault
+                    | Outside::Restart(_)
                     | Outside::PowerLoss(_)
                     | Outside::Reunite
                     | Outside::Clocks
