@@ -120,6 +120,7 @@ fn open(id: usize) -> (Node, (SimDisk, LogWriter)) {
         addr: format!("node{id}"),
         client_addr: None,
         redis_addr: None,
+        machine: String::new(),
         zone: String::new(),
         weight: 100,
         manual: false,

@@ -186,6 +186,7 @@ impl Cluster {
             addr: format!("node{id}"),
             client_addr: None,
             redis_addr: None,
+            machine: String::new(),
             zone: String::new(),
             weight: 100,
             manual: false,

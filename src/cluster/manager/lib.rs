@@ -23,6 +23,7 @@ pub mod io;
 mod keyspaces;
 pub mod limits;
 mod losses;
+mod machines;
 mod members;
 mod membership;
 mod newcomers;
@@ -167,6 +168,8 @@ struct QueuedChanges {
     commands: Vec<(ReplyAddress, ClusterCommand)>,
     /// Requests to finish an upgrade.
     levels: Vec<(ReplyAddress, Level)>,
+    /// The machines that members have named.
+    machines: BTreeMap<NodeId, String>,
     /// Leaving members that have handed everything over.
     handed_over: BTreeSet<NodeId>,
     /// Members that want to leave, and their connections.
@@ -200,6 +203,7 @@ impl QueuedChanges {
             && self.keyspaces.is_empty()
             && self.commands.is_empty()
             && self.levels.is_empty()
+            && self.machines.is_empty()
             && self.handed_over.is_empty()
             && self.leaves.is_empty()
     }
@@ -396,6 +400,7 @@ impl Manager {
         let joined = self.grant_joins(now, &mut next, &mut replies);
         self.grant_keyspaces(now, &mut next, &mut replies);
         self.lift_idle_seals(&mut next);
+        self.record_machines(now.mono, &mut next);
         self.settle_arrived(&mut next);
         let done = self.carry_out(now, &mut next);
         self.grant_leaves(now, &mut next, &mut replies);

@@ -232,6 +232,7 @@ impl Manager {
                 self.note_flush(now.mono, flush::Order { conn, keyspace, seal }, out);
             }
             NodeToManager::Lost { keyspace, copies } => self.note_lost(now.mono, conn, keyspace, copies),
+            NodeToManager::Machine { name } => self.note_machine(conn, name),
             NodeToManager::HandedOver => self.note_handed_over(conn),
             NodeToManager::Table(bytes) => self.adopt(now, bytes, out),
         }

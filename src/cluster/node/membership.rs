@@ -65,6 +65,7 @@ impl Node {
             ManagerToNode::Table(bytes) => {
                 self.on_table(&bytes);
                 self.env.base.table_checked_at = self.env.now();
+                self.report_machine();
             }
             ManagerToNode::Changes(changes) => match self.apply_changes(&changes) {
                 true => self.env.base.table_checked_at = self.env.now(),
@@ -147,6 +148,7 @@ impl Node {
         let silent = self.silent_nodes();
         self.tell_manager(NodeToManager::Report { vitals, silent });
         self.report_space();
+        self.report_machine();
         self.report_arrivals();
         self.report_resize();
         self.report_drained();
@@ -185,6 +187,17 @@ impl Node {
         }
         self.reports_unanswered += 1;
         self.tell_manager(NodeToManager::AskTime(self.env.now()));
+    }
+
+    /// Tells the manager this node's machine, if the table has another. The join cannot carry it, because a node may
+    /// not know the cluster's level before it has joined.
+    fn report_machine(&mut self) {
+        let Some(table) = self.env.table().filter(|table| table.level >= Level::ELEVEN) else { return };
+        let name = &self.env.base.options.machine;
+        if table.machines.get(&self.env.me()).map_or("", String::as_str) != name.as_str() {
+            let name = name.clone();
+            self.tell_manager(NodeToManager::Machine { name });
+        }
     }
 
     fn report_space(&mut self) {

@@ -14,6 +14,8 @@ pub struct Options {
     pub client_addr: Option<String>,
     /// Where Redis clients reach the node, if it has a Redis port.
     pub redis_addr: Option<String>,
+    /// The machine that the node runs on; empty if that is the host of `addr`.
+    pub machine: String,
     /// Failure domain; empty if none was given.
     pub zone: String,
     /// Share of the data relative to other members; 100 by default.

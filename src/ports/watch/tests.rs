@@ -123,6 +123,7 @@ fn options() -> Options {
         addr: "node1".to_owned(),
         client_addr: None,
         redis_addr: None,
+        machine: String::new(),
         zone: String::new(),
         weight: 100,
         manual: false,

@@ -23,7 +23,7 @@ pub use managers::Managers;
 pub use plan::{MoveError, Plan, move_sectors, plan, plan_around};
 pub use resize::{Copies, Resize};
 pub use table::{
-    Change, Conflict, Durability, Keyspace, KeyspaceSettings, Member, MemberState, NameError, Profile,
+    Change, Conflict, Durability, Host, Keyspace, KeyspaceSettings, Member, MemberState, NameError, Profile,
     Revision, Sector, Slot, Table,
 };
 pub use validate::{Fault, check_descent, validate};

@@ -4,8 +4,9 @@
 //! servers' wrapper ( revisions ( states ( shared wrapper ( limits ( table ) ) ) ) )
 //! each: | format u16 | level u16 | the inner bytes | fields | CRC-32C |
 //! ```
-//! A table at level 9 has none of them, and so must have the defaults in these fields. The states of keyspaces belong
-//! to level 11, and their wrapper is left out while there are none. A client gets only the wrappers that it can read.
+//! A table at level 9 has none of them, and so must have the defaults in these fields. The states of keyspaces and the
+//! members' machines belong to level 11, and their wrapper is left out while there are none. A client gets only the
+//! wrappers that it can read.
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Ascending, Field, List, Max};
@@ -14,7 +15,8 @@ use super::resize;
 use super::revisions::summed;
 use super::table::checked;
 use crate::limits::{
-    ADDR_BYTES_MAX, KEYSPACES_MAX, LOST_HOLDERS_MAX, MANAGER_BODY_BYTES_MAX, MANAGERS_MAX, SECTORS_MAX,
+    ADDR_BYTES_MAX, KEYSPACES_MAX, LOST_HOLDERS_MAX, MANAGER_BODY_BYTES_MAX, MANAGERS_MAX, MEMBERS_MAX,
+    SECTORS_MAX,
 };
 use crate::ring::{KeyspaceState, Level, Loss, LostCopies, Managers, SectorSet, Table};
 use bytes::Bytes;
@@ -44,7 +46,8 @@ pub(super) const SHARED: Wrapper = Wrapper {
 /// The outer layer of the table with the fields that only servers get.
 pub(super) const SERVERS: Wrapper =
     Wrapper { format: 259, level_max: Level::NEWEST, write: write_servers, read: read_servers, ..SHARED };
-/// The outer layer of the table with the keyspaces' states and their recorded data losses. Clients get it too.
+/// The outer layer of the table with the keyspaces' states, their recorded data losses, and the members' machines.
+/// Clients get it too.
 pub(super) const STATES: Wrapper =
     Wrapper { format: 260, is_needed: has_states, write: write_states, read: read_states, ..SHARED };
 
@@ -64,18 +67,30 @@ structs! {
     KeyspaceState { origin, sealed_in, is_sealed }
 }
 
+/// The encoding of the members' machines. It is left out if there are none.
+type Machines = Ascending<MEMBERS_MAX, Max<ADDR_BYTES_MAX>>;
+
 fn has_states(table: &Table) -> bool {
-    !(table.states.is_empty() && table.losses.is_empty())
+    !(table.states.is_empty() && table.losses.is_empty() && table.machines.is_empty())
 }
 
 fn write_states(table: &Table, out: &mut Writer) {
     Field::<Ascending<KEYSPACES_MAX>>::write(&table.states, out);
     Field::<Ascending<KEYSPACES_MAX>>::write(&table.losses, out);
+    if !table.machines.is_empty() {
+        Field::<Machines>::write(&table.machines, out);
+    }
 }
 
 fn read_states(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError> {
     table.states = Field::<Ascending<KEYSPACES_MAX>>::read(reader, "states")?;
     table.losses = Field::<Ascending<KEYSPACES_MAX>>::read(reader, "losses")?;
+    if reader.left() > 0 {
+        table.machines = Field::<Machines>::read(reader, "machines")?;
+        if table.machines.is_empty() || !table.machines.keys().all(|id| table.members.contains_key(id)) {
+            return Err(DecodeError::Invalid("machines"));
+        }
+    }
     let is_valid = table.level >= Level::ELEVEN && has_states(table);
     if is_valid { Ok(()) } else { Err(DecodeError::Invalid("states")) }
 }

@@ -81,6 +81,9 @@ pub enum NodeToManager {
     /// Shards of a `sync` keyspace that this node would lead have lost a majority of their copies. Repeated with each
     /// report until the table records the loss. Sent from protocol level 11 on.
     Lost { keyspace: KeyspaceId, copies: LostCopies },
+    /// The node's `--machine`; empty if it has none. Repeated with each report while the table says otherwise. Sent
+    /// from protocol level 11 on.
+    Machine { name: String },
     /// The node's table, in reply to `OfferTable`.
     Table(Bytes),
 }
@@ -200,6 +203,7 @@ messages! {
         0x8e => WantFlush { keyspace, seen },
         0x8f => WantSeal { keyspace, name: Max<KEYSPACE_NAME_BYTES_MAX> },
         0x90 => Flush { keyspace, seal },
+        0x9e => Machine { name: Address },
         0x9f => Lost { keyspace, copies },
     }
     ManagerToNode {

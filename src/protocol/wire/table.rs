@@ -142,6 +142,7 @@ fn decode_plain(bytes: Bytes) -> Result<Table, DecodeError> {
         next_node,
         members,
         client_addrs,
+        machines: BTreeMap::new(),
         keyspaces,
         revisions: BTreeMap::new(),
         limits: BTreeMap::new(),

@@ -16,7 +16,7 @@ use gtstore_access::certs::Invitation;
 use gtstore_net::tls;
 use gtstore_ports::gateway::Origins;
 use gtstore_protocol::certificate::MEMBER_NAME as USUAL_MEMBER_NAME;
-use gtstore_protocol::limits::{COMPARE_EVERY_MS, REPLICAS_MAX, SECTORS_MAX, ZONE_BYTES_MAX};
+use gtstore_protocol::limits::{ADDR_BYTES_MAX, COMPARE_EVERY_MS, REPLICAS_MAX, SECTORS_MAX, ZONE_BYTES_MAX};
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings};
 
 /// Lower bound on the eviction delay, which leaves a machine time to restart.
@@ -95,6 +95,10 @@ table! {
         .reloads();
 
     ZONE = node("zone", Text("NAME", zone), "this node's failure domain; copies go to different zones");
+    MACHINE = node("machine", Text("NAME", machine_name),
+        "the machine that this node runs on, where its address does not show that, as in a container; copies go to \
+         different machines")
+        .told("the host of `--advertise`");
     WEIGHT = node("weight", Number("W", 1, u16::MAX as u64),
         "share of the data relative to other nodes. For a member, use `gtstore cluster weight`")
         .usually(Usual::Number(100));
@@ -210,6 +214,15 @@ fn zone(name: &str) -> Result<String, String> {
         ));
     }
     Ok(name.to_owned())
+}
+
+fn machine_name(name: &str) -> Result<String, String> {
+    if name.len() > ADDR_BYTES_MAX || name.contains(char::is_control) {
+        return Err(format!(
+            "it has at most {ADDR_BYTES_MAX} bytes, and no tabs, newlines or control characters"
+        ));
+    }
+    Ok(name.to_lowercase())
 }
 
 fn keyspace(name: &str) -> Result<String, String> {

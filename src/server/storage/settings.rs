@@ -219,6 +219,7 @@ fn given_options(values: &Values) -> node::Options {
     // By default the cache gets a quarter of the memory, which leaves the rest for the index and the page cache.
     let quarter = || usize::try_from(budget.bytes / 4).unwrap_or(usize::MAX);
     node::Options {
+        machine: values.text(&table::MACHINE).unwrap_or_default(),
         zone: values.text(&table::ZONE).unwrap_or_default(),
         weight: values.number(&table::WEIGHT).unwrap_or_default(),
         manual: values.flag(&table::MANUAL),
@@ -347,6 +348,7 @@ mod tests {
             ("--segment-bytes 18446744073709551615", "--segment-bytes"),
             (&format!("--zone {}", "z".repeat(65)), "--zone"),
             ("--zone a\tb", "--zone"),
+            ("--machine a\tb", "--machine"),
             ("--invitation-file f", "--tls"),
             ("--check d --dump d", "do not go together"),
             ("--check d --keyspace k", "--keyspace"),

@@ -35,6 +35,7 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         ("", NodeToManager::WantSeal { keyspace: KeyspaceId(92), name: "redis-0".to_owned() }),
         ("", NodeToManager::Flush { keyspace: KeyspaceId(92), seal: Epoch(94) }),
         ("", NodeToManager::Lost { keyspace: KeyspaceId(94), copies: lost_copies() }),
+        ("", NodeToManager::Machine { name: "worker-1".to_owned() }),
         ("", NodeToManager::Leave),
         ("", NodeToManager::Here { rival: Incarnation(84) }),
         ("", NodeToManager::WantTable),

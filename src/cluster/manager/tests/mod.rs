@@ -9,6 +9,7 @@ mod invariants;
 mod joins;
 mod keyspaces;
 mod losses;
+mod machines;
 mod resize;
 mod rivals;
 mod room;

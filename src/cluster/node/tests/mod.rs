@@ -248,6 +248,7 @@ pub(super) fn options(addr: &str) -> Options {
         addr: addr.to_owned(),
         client_addr: None,
         redis_addr: None,
+        machine: String::new(),
         zone: String::new(),
         weight: 100,
         manual: false,

@@ -150,6 +150,7 @@ fn node_options() -> gtstore_node::Options {
         addr: "node1".to_owned(),
         client_addr: None,
         redis_addr: None,
+        machine: String::new(),
         zone: String::new(),
         weight: 100,
         manual: false,

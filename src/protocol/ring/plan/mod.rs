@@ -14,11 +14,12 @@
 //!
 //! A member is *eligible* to own sectors if it is joining or normal and its weight is not 0. A sector's owners
 //! span N named zones, or all of them if there are fewer. A member without a zone counts as a zone of its own,
-//! which no sector has to span.
+//! which no sector has to span. Within that, a host holds as few copies of a sector as the hosts allow.
 
 mod flow;
 mod gather;
 mod heat;
+mod hosts;
 mod level;
 mod network;
 mod order;
@@ -98,6 +99,8 @@ struct Node {
     weight: u64,
     /// The index of the node's zone.
     zone: usize,
+    /// The index of the node's host; `None` if no other member is on it.
+    host: Option<usize>,
     /// Whether the node is unreachable, and so keeps its slots.
     is_away: bool,
     /// The number of copies that the node has in the planned placement.
@@ -138,6 +141,10 @@ struct Draft {
     /// For each sector, how many owners may share a zone with another owner. It is `repeats_max`, or more if copies
     /// that cannot move now force that.
     limits: Vec<usize>,
+    /// How many copies of a sector one host may hold, if all of them are free to move.
+    host_cap: usize,
+    /// For each sector, how many of its copies one host may hold.
+    host_caps: Vec<usize>,
     /// Each zone's share of slots, rounded up.
     zone_targets: BTreeMap<usize, usize>,
 }
@@ -166,6 +173,7 @@ impl Draft {
             return None;
         }
         draft.pin();
+        draft.cap_hosts();
         draft.set_targets();
         if draft.sectors.iter().all(|places| !places.is_empty()) {
             return Some(draft);
@@ -187,7 +195,7 @@ impl Draft {
             let zone =
                 if member.zone.is_empty() { alone } else { *zones.entry(&member.zone).or_insert(next) };
             let weight = u64::from(member.weight);
-            nodes.push(Node { id, weight, zone, is_away: false, held: 0, min: 0, max: 0 });
+            nodes.push(Node { id, weight, zone, host: None, is_away: false, held: 0, min: 0, max: 0 });
         }
         let span = table.keyspaces.values().map(|keyspace| usize::from(keyspace.settings.n)).min();
         let mut draft = Self {
@@ -199,10 +207,16 @@ impl Draft {
             epoch: table.epoch,
             sectors: Vec::with_capacity(table.sectors.len()),
             limits: Vec::new(),
+            host_cap: n,
+            host_caps: Vec::new(),
             zone_targets: BTreeMap::new(),
         };
         draft.limits = vec![draft.repeats_max; table.sectors.len()];
         draft.read_slots(table, &zones, away);
+        let hosts = hosts::shared_hosts(table);
+        draft.nodes.iter_mut().for_each(|node| node.host = hosts.get(&node.id).copied());
+        draft.host_cap = draft.lowest_cap(&[], draft.repeats_max);
+        draft.host_caps = vec![draft.host_cap; table.sectors.len()];
         draft
     }
 
@@ -222,7 +236,16 @@ impl Draft {
                     let zone = zone.copied().unwrap_or(usize::MAX - self.nodes.len());
                     // An evicted node's slots can move, because they are rebuilt from other copies.
                     let is_away = away.contains(&id) && !table.is_lost(id);
-                    self.nodes.push(Node { id, weight: 0, zone, is_away, held: 0, min: 0, max: 0 });
+                    self.nodes.push(Node {
+                        id,
+                        weight: 0,
+                        zone,
+                        host: None,
+                        is_away,
+                        held: 0,
+                        min: 0,
+                        max: 0,
+                    });
                     self.nodes.len() - 1
                 });
                 self.nodes[owner].held += 1;
@@ -285,7 +308,9 @@ impl Draft {
     /// Whether a node may be added to a sector's initial owners.
     fn may_join(&self, sector: usize, node: usize) -> bool {
         let owners = || self.owners(sector);
-        owners().all(|owner| owner != node) && self.repeats(owners().chain([node])) <= self.repeats_max
+        owners().all(|owner| owner != node)
+            && self.repeats(owners().chain([node])) <= self.repeats_max
+            && self.beside(node, owners()) < self.host_cap
     }
 
     /// How many of these owners repeat the zone of an earlier one.

@@ -12,6 +12,8 @@
 //! target rounded down, cost [`ROOM`] up to its target rounded up, and twice that beyond. So meeting targets comes
 //! first, saving moves second, and following the proposal last.
 //!
+//! Nodes that share a host are reached through one more vertex, the sector's host, whose capacity is the host cap.
+//!
 //! Arcs are not stored but derived from ownership, so 16384 sectors need only the memory for their owner lists.
 
 use super::{Draft, Node};
@@ -40,6 +42,8 @@ pub(super) struct Site {
     /// How many more owners the sector needs.
     missing: usize,
     repeats_max: usize,
+    /// How many owners one host may have.
+    host_cap: usize,
 }
 
 /// The state, in the min-cost flow, of a node that may own sectors.
@@ -60,6 +64,7 @@ enum Vertex {
     Sector(usize),
     Pool(usize),
     Zone(usize, usize),
+    Host(usize, usize),
     Sink,
 }
 
@@ -75,10 +80,23 @@ pub(super) struct Network {
     members: Vec<Member>,
     /// For each node, including ineligible ones, its index in `zones`; `None` if the node is alone in its zone.
     zone_of: Vec<Option<usize>>,
-    /// The eligible members of each zone that has more than one node.
-    zones: Vec<Vec<usize>>,
-    /// Members that share their zone with nobody.
-    alone: Vec<usize>,
+    /// For each node, its index in `hosts`; `None` if the node is alone on its host.
+    host_of: Vec<Option<usize>>,
+    /// What is in each zone that has more than one node.
+    zones: Vec<Group>,
+    /// What is in none of those zones.
+    alone: Group,
+    /// The eligible members of each host that has more than one node.
+    hosts: Vec<Vec<usize>>,
+}
+
+/// The vertices that follow a zone or a sector.
+#[derive(Clone, Default)]
+struct Group {
+    /// Eligible members that are alone on their hosts.
+    nodes: Vec<usize>,
+    /// Shared hosts that have an eligible member.
+    hosts: Vec<usize>,
 }
 
 impl Site {
@@ -112,14 +130,17 @@ impl Network {
                 zone_of[node] = Some(zone);
             }
         }
-        let may_own = |nodes: &Vec<usize>| nodes.iter().copied().filter(|&at| at < draft.eligible).collect();
+        let host_of: Vec<_> = draft.nodes.iter().map(|node| node.host).collect();
         let mut network = Self {
             sites: Vec::with_capacity(draft.sectors.len()),
             members: Vec::with_capacity(draft.eligible),
-            zones: sharing.values().map(may_own).collect(),
-            alone: (0..draft.eligible).filter(|&at| zone_of[at].is_none()).collect(),
+            zones: vec![Group::default(); sharing.len()],
+            alone: Group::default(),
+            hosts: vec![Vec::new(); host_of.iter().flatten().max().map_or(0, |last| last + 1)],
             zone_of,
+            host_of,
         };
+        (0..draft.eligible).for_each(|node| network.add_to_group(node));
         for &Node { min, max, .. } in &draft.nodes[..draft.eligible] {
             network.members.push(Member { sites: BTreeSet::new(), settled: 0, min, max });
         }
@@ -130,6 +151,15 @@ impl Network {
             member.settled = member.sites.len().min(member.min);
         }
         network
+    }
+
+    fn add_to_group(&mut self, node: usize) {
+        let group = self.zone_of[node].map_or(&mut self.alone, |zone| &mut self.zones[zone]);
+        let Some(host) = self.host_of[node] else { return group.nodes.push(node) };
+        if self.hosts[host].is_empty() {
+            group.hosts.push(host);
+        }
+        self.hosts[host].push(node);
     }
 
     fn add_site(&mut self, draft: &Draft, sector: usize, proposed: Vec<usize>) {
@@ -144,6 +174,7 @@ impl Network {
             is_new: places.iter().any(|place| place.was.is_none()),
             missing: 0,
             repeats_max: draft.limits[sector],
+            host_cap: draft.host_caps[sector],
         };
         for &owner in &site.pinned {
             if let Some(member) = self.members.get_mut(owner) {
@@ -155,8 +186,13 @@ impl Network {
         site.owners.extend(free.clone().filter(|&owner| owner < draft.eligible));
         site.homes.clone_from(&site.owners);
         site.owners.retain(|owner| site.proposed.contains(owner));
-        // If too many of the sector's owners share a zone, drop any one of them. The choice does not matter, because
-        // the flow will find the best copy to move.
+        // If too many of the sector's owners share a host or a zone, drop any one of them. The choice does not matter,
+        // because the flow will find the best copy to move.
+        while let Some(at) =
+            site.owners.iter().position(|&owner| draft.beside(owner, site.all()) > site.host_cap)
+        {
+            site.owners.remove(at);
+        }
         while self.repeats(&site) > site.repeats_max {
             let repeated = |&owner: &usize| self.zone_of[owner].is_some_and(|it| self.in_zone(&site, it) > 1);
             let Some(at) = site.owners.iter().position(repeated) else { break };
@@ -175,11 +211,14 @@ impl Network {
         self.sites.into_iter().map(|site| site.owners)
     }
 
-    // Vertices are numbered: nodes, then each sector with its pool and zones, then the sink.
+    // Vertices are numbered: nodes, then each sector with its pool, zones and hosts, then the sink.
 
     /// The number of vertices per sector.
     fn stride(&self) -> usize {
-        if self.zones.is_empty() { 1 } else { 2 + self.zones.len() }
+        match self.zones.len() + self.hosts.len() {
+            0 => 1,
+            groups => 2 + groups,
+        }
     }
 
     pub(super) fn sink(&self) -> usize {
@@ -193,7 +232,8 @@ impl Network {
             _ if at == self.sink() => Vertex::Sink,
             0 => Vertex::Sector(sector),
             1 => Vertex::Pool(sector),
-            zone => Vertex::Zone(sector, zone - 2),
+            zone if zone < 2 + self.zones.len() => Vertex::Zone(sector, zone - 2),
+            host => Vertex::Host(sector, host - 2 - self.zones.len()),
         }
     }
 
@@ -204,6 +244,7 @@ impl Network {
             Vertex::Sector(sector) => first(sector),
             Vertex::Pool(sector) => first(sector) + 1,
             Vertex::Zone(sector, zone) => first(sector) + 2 + zone,
+            Vertex::Host(sector, host) => first(sector) + 2 + self.zones.len() + host,
             Vertex::Sink => self.sink(),
         }
     }
@@ -211,6 +252,27 @@ impl Network {
     /// How many of a sector's owners are in a zone.
     fn in_zone(&self, site: &Site, zone: usize) -> usize {
         site.all().filter(|&owner| self.zone_of[owner] == Some(zone)).count()
+    }
+
+    /// How many of a sector's owners are on a host.
+    fn on_host(&self, site: &Site, host: usize) -> usize {
+        site.all().filter(|&owner| self.host_of[owner] == Some(host)).count()
+    }
+
+    /// The vertex through which a sector's copies reach a node's zone.
+    fn zone_gate(&self, sector: usize, node: usize) -> Vertex {
+        self.zone_of[node].map_or(Vertex::Sector(sector), |zone| Vertex::Zone(sector, zone))
+    }
+
+    /// Adds the arcs to those of a group's nodes and hosts that can take a further copy of a sector.
+    fn enter(&self, sector: usize, group: &Group, add: &mut impl FnMut(Vertex, i64)) {
+        let site = &self.sites[sector];
+        for &node in group.nodes.iter().filter(|&&node| site.takes(node)) {
+            add(Vertex::Node(node), site.cost(node));
+        }
+        for &host in group.hosts.iter().filter(|&&host| self.on_host(site, host) < site.host_cap) {
+            add(Vertex::Host(sector, host), 0);
+        }
     }
 
     /// How many owners repeat the zone of an earlier one.
@@ -227,7 +289,7 @@ impl Network {
         match self.vertex(at) {
             Vertex::Node(node) => self.members[node].sites.len() - self.members[node].settled,
             Vertex::Sector(sector) => self.sites[sector].missing,
-            Vertex::Pool(_) | Vertex::Zone(..) | Vertex::Sink => 0,
+            Vertex::Pool(_) | Vertex::Zone(..) | Vertex::Host(..) | Vertex::Sink => 0,
         }
     }
 
@@ -245,8 +307,8 @@ impl Network {
             Vertex::Node(node) => {
                 let member = &self.members[node];
                 for &sector in &member.sites {
-                    let gate =
-                        self.zone_of[node].map_or(Vertex::Sector(sector), |it| Vertex::Zone(sector, it));
+                    let gate = self.host_of[node]
+                        .map_or(self.zone_gate(sector, node), |it| Vertex::Host(sector, it));
                     add(gate, -self.sites[sector].cost(node));
                 }
                 let beyond = [member.min, member.max].into_iter().filter(|&bound| member.settled >= bound);
@@ -254,9 +316,7 @@ impl Network {
             }
             Vertex::Sector(sector) => {
                 let site = &self.sites[sector];
-                for &node in self.alone.iter().filter(|&&node| site.takes(node)) {
-                    add(Vertex::Node(node), site.cost(node));
-                }
+                self.enter(sector, &self.alone, &mut add);
                 let is_open = |zone: &usize| self.in_zone(site, *zone) == 0;
                 for zone in (0..self.zones.len()).filter(is_open) {
                     add(Vertex::Zone(sector, zone), 0);
@@ -275,15 +335,22 @@ impl Network {
             }
             Vertex::Zone(sector, zone) => {
                 let site = &self.sites[sector];
-                for &node in self.zones[zone].iter().filter(|&&node| site.takes(node)) {
-                    add(Vertex::Node(node), site.cost(node));
-                }
+                self.enter(sector, &self.zones[zone], &mut add);
                 let copies = self.in_zone(site, zone);
                 if copies > 0 {
                     add(Vertex::Sector(sector), 0);
                 }
                 if copies > 1 {
                     add(Vertex::Pool(sector), 0);
+                }
+            }
+            Vertex::Host(sector, host) => {
+                let site = &self.sites[sector];
+                for &node in self.hosts[host].iter().filter(|&&node| site.takes(node)) {
+                    add(Vertex::Node(node), site.cost(node));
+                }
+                if let Some(&owner) = site.owners.iter().find(|&&owner| self.host_of[owner] == Some(host)) {
+                    add(self.zone_gate(sector, owner), 0);
                 }
             }
             Vertex::Sink => {}
@@ -305,7 +372,7 @@ impl Network {
     /// that few sectors lose several owners at once. Among members, those furthest below their target come first.
     pub(super) fn preference(&self, to: usize) -> i64 {
         match self.vertex(to) {
-            Vertex::Sector(sector) | Vertex::Zone(sector, _) => {
+            Vertex::Sector(sector) | Vertex::Zone(sector, _) | Vertex::Host(sector, _) => {
                 let site = &self.sites[sector];
                 site.owners.iter().map(|&owner| site.cost(owner) / MOVE).sum()
             }
@@ -323,11 +390,17 @@ impl Network {
         }
         for pair in path.windows(2) {
             match (self.vertex(pair[0]), self.vertex(pair[1])) {
-                (Vertex::Node(node), Vertex::Sector(sector) | Vertex::Zone(sector, _)) => {
+                (
+                    Vertex::Node(node),
+                    Vertex::Sector(sector) | Vertex::Zone(sector, _) | Vertex::Host(sector, _),
+                ) => {
                     self.sites[sector].owners.retain(|&owner| owner != node);
                     self.members[node].sites.remove(&sector);
                 }
-                (Vertex::Sector(sector) | Vertex::Zone(sector, _), Vertex::Node(node)) => {
+                (
+                    Vertex::Sector(sector) | Vertex::Zone(sector, _) | Vertex::Host(sector, _),
+                    Vertex::Node(node),
+                ) => {
                     self.sites[sector].owners.push(node);
                     self.members[node].sites.insert(sector);
                 }

@@ -77,7 +77,7 @@ pub fn move_sectors(
 
 impl Draft {
     /// Chooses the slot of a settled sector that node `to` should take over. Unless owners are unreachable, there
-    /// always is one: a slot in the zone of `to`, or any slot if the sector has none in that zone.
+    /// always is one: a slot on the host of `to`, or else one in its zone, or else any slot.
     fn giver(&self, sector: usize, to: usize, away: &BTreeSet<NodeId>) -> Option<Step> {
         let owner = |step: Step| &self.nodes[self.sectors[sector][step.place].owner];
         let steps = (0..self.sectors[sector].len()).map(|place| Step { sector, place, to });

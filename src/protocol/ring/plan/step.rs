@@ -21,13 +21,20 @@ impl Draft {
     }
 
     /// Whether the move is allowed: the target node has no other copy of the sector, the copy may move, and the
-    /// sector's spread over zones gets no worse.
+    /// sector's spread over zones and hosts gets no worse.
     pub(super) fn may_take(&self, step: Step) -> bool {
-        if !self.is_free(step) {
+        if !self.is_free(step) || self.crowds_host(step) {
             return false;
         }
         let repeats = self.repeats_with(step);
         repeats <= self.limits[step.sector] || repeats <= self.repeats(self.owners(step.sector))
+    }
+
+    /// Whether the move brings a copy to a host that already has as many of the sector as it may.
+    fn crowds_host(&self, step: Step) -> bool {
+        let from = self.sectors[step.sector][step.place].owner;
+        self.nodes[from].host != self.nodes[step.to].host
+            && self.beside(step.to, self.owners(step.sector)) >= self.host_caps[step.sector]
     }
 
     /// How many of the sector's owners repeat a zone after the move.

@@ -2,7 +2,8 @@
 //!
 //! Copies are shared out among zones first, then within each zone among its members. A target is a
 //! share rounded down and rounded up; which of the two it comes to is left to the flow. Without
-//! moves under way there always is a placement that meets every target.
+//! moves under way there always is a placement that meets every target, unless hosts are shared. The nodes of a
+//! host that holds all it may divide that among themselves.
 
 use super::Draft;
 use super::share::{Part, shares};
@@ -15,13 +16,16 @@ impl Draft {
         for (at, node) in self.nodes[..self.eligible].iter().enumerate() {
             zones.entry(node.zone).or_default().push(at);
         }
-        let parts = self.member_parts();
-        for (total, (&zone, members)) in self.zone_shares(&zones, &parts).into_iter().zip(&zones) {
+        let (mut parts, rooms) = (self.member_parts(), self.rooms());
+        for (part, room) in parts.iter_mut().zip(&rooms) {
+            part.max = part.max.min(room.1.max(part.min));
+        }
+        for (total, (&zone, members)) in self.zone_shares(&zones, &parts, &rooms).into_iter().zip(&zones) {
             self.zone_targets.insert(zone, total.1);
             let parts: Vec<_> = members.iter().map(|&at| parts[at]).collect();
             let (least, most) = (shares(total.0, &parts), shares(total.1, &parts));
             for ((&at, least), most) in members.iter().zip(least).zip(most) {
-                self.nodes[at].min = least.0;
+                self.nodes[at].min = least.0.min(rooms[at].0);
                 self.nodes[at].max = most.1;
             }
         }
@@ -46,13 +50,19 @@ impl Draft {
     }
 
     /// The copies of each zone, rounded down and up.
-    fn zone_shares(&self, zones: &BTreeMap<usize, Vec<usize>>, parts: &[Part]) -> Vec<(usize, usize)> {
+    fn zone_shares(
+        &self,
+        zones: &BTreeMap<usize, Vec<usize>>,
+        parts: &[Part],
+        rooms: &[(usize, usize)],
+    ) -> Vec<(usize, usize)> {
         let sectors = self.sectors.len();
         let least = if self.n - self.repeats_max == zones.len() { sectors } else { 0 };
         let zone_part = |members: &Vec<usize>| {
             let pinned: usize = members.iter().map(|&at| parts[at].min).sum();
             let min = least.max(pinned);
-            let max = sectors * members.len().min(1 + self.repeats_max);
+            let room: usize = members.iter().map(|&at| rooms[at].1).sum();
+            let max = room.min(sectors * (1 + self.repeats_max));
             Part { weight: members.iter().map(|&at| parts[at].weight).sum(), min, max: max.max(min) }
         };
         let mut zone_parts: Vec<_> = zones.values().map(zone_part).collect();

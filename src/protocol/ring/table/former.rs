@@ -20,6 +20,7 @@ impl Table {
             for node in former.iter().filter(|&&node| !is_needed(node)).take(former.len() - kept) {
                 self.members.remove(node);
                 self.client_addrs.remove(node);
+                self.machines.remove(node);
             }
         }
     }

@@ -3,6 +3,7 @@
 
 use super::{Slot, Table};
 use crate::limits::FALLBACKS_MAX;
+use crate::ring::Level;
 use crate::types::{NodeId, SectorId};
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -31,7 +32,7 @@ impl Eq for Holders {}
 impl Table {
     /// The nodes that stand in for a sector's unreachable owners (its fallbacks), in order. They are the nodes that
     /// store the following sectors and are not owners of this one. The scan stops once all possible fallbacks are
-    /// found.
+    /// found. Those on a host without an owner come first, from level 11 on: all nodes must agree on the order.
     #[inline]
     #[must_use]
     pub fn fallbacks(&self, id: SectorId) -> Vec<NodeId> {
@@ -49,6 +50,10 @@ impl Table {
             if told.insert(node) {
                 fallbacks.push(node);
             }
+        }
+        if self.level >= Level::ELEVEN {
+            let owners = || self.sector(id).slots.iter().filter_map(|slot| self.host(slot.holder()));
+            fallbacks.sort_by_cached_key(|&node| owners().any(|host| Some(host) == self.host(node)));
         }
         fallbacks
     }

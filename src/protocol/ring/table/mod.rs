@@ -5,8 +5,10 @@
 
 mod former;
 mod holders;
+mod hosts;
 mod staged;
 
+pub use hosts::Host;
 pub use staged::Change;
 
 use super::hash::sector_of;
@@ -197,6 +199,8 @@ pub struct Table {
     pub members: BTreeMap<NodeId, Member>,
     /// The client-facing address of each member that has a separate one (`--advertise-clients`).
     pub client_addrs: BTreeMap<NodeId, String>,
+    /// The machine of each member that has named one (`--machine`). It is empty below level 11.
+    pub machines: BTreeMap<NodeId, String>,
     /// Keyspaces by id; 0 is `default`.
     pub keyspaces: BTreeMap<KeyspaceId, Keyspace>,
     /// The latest revision of each keyspace that was renamed, changed or deleted. Clients are not sent these.
@@ -391,6 +395,7 @@ impl Table {
             next_node: NodeId(1),
             members: BTreeMap::new(),
             client_addrs: BTreeMap::new(),
+            machines: BTreeMap::new(),
             keyspaces: BTreeMap::from([(KeyspaceId(0), default)]),
             revisions: BTreeMap::new(),
             limits: BTreeMap::new(),

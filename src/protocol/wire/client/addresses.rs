@@ -4,7 +4,7 @@
 //! support for `--advertise-clients`.
 
 use super::{ClientReply, DataReply, DataResult, Reason};
-use crate::ring::Table;
+use crate::ring::{Level, Table};
 use crate::types::NodeId;
 use crate::wire::hello::{KEYSPACE_STATES, LEVELS, LIMITS};
 use crate::wire::table::{decode_table, encode_table, has_client_addrs};
@@ -26,6 +26,10 @@ impl ClientReply {
             return has_client_addrs(&plain).then(|| decode_table(bytes.clone()).ok()).flatten().map(
                 |mut told| {
                     for (node, addr) in std::mem::take(&mut told.client_addrs) {
+                        // The address for clients does not show the node's host, which `health` needs.
+                        let host = told.host(node).filter(|_| told.level >= Level::ELEVEN);
+                        let machine = host.map(|host| (node, host.name.to_owned()));
+                        told.machines.extend(machine);
                         told.members.entry(node).and_modify(|member| member.addr = addr);
                     }
                     ClientReply::Table(client_table(&encode_table(&told)))
@@ -97,7 +101,8 @@ mod tests {
                 .insert(NodeId(1), Member { addr, disk_uuid: DiskUuid(1), zone, weight: 100, state });
             table
         };
-        let (mut inner, outer) = (table("n1:7401"), table("host:17401"));
+        let (mut inner, mut outer) = (table("n1:7401"), table("host:17401"));
+        outer.machines.insert(NodeId(1), "n1".to_owned());
         assert_eq!(ClientReply::Table(encode_table(&inner)).for_clients(&inner), None);
         inner.client_addrs.insert(NodeId(1), "host:17401".to_owned());
         let bytes = client_table(&encode_table(&inner));

@@ -2,6 +2,7 @@
 
 mod cases;
 mod heat;
+mod hosts;
 mod optimum;
 mod properties;
 mod sets;
