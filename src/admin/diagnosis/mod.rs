@@ -7,10 +7,12 @@
 //! | `links` | servers that are down, or do not reach each other |
 //! | `managers` | managers that do not vote |
 //! | `copies` | copies that are missing, owed or damaged, and dead keys that stay |
+//! | `hosts` | copies that share a host |
 //! | `machines` | trouble with disks, load and clocks |
 //! | `states` | one state for each node |
 
 mod copies;
+mod hosts;
 mod links;
 mod losses;
 mod machines;
@@ -102,6 +104,7 @@ pub(crate) fn diagnose(survey: &Survey) -> Diagnosis {
     findings.extend(copies::unreaped(survey, &up));
     findings.extend(machines::clocks(reports));
     findings.extend(certificates::at_risk(survey));
+    findings.extend(survey.table.iter().filter_map(hosts::shared));
     Diagnosis { findings, sides, best }
 }
 

@@ -5,7 +5,7 @@ use crate::arguments::Arguments;
 use crate::cluster::{copies, managers, membership, query, transfers};
 use crate::execute::{Command, Prints};
 use crate::exit::Failure;
-use crate::options::{Named, Typed};
+use crate::options::{Balance, Named, Typed};
 use gtstore_manager::group::check_addrs;
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::types::{Epoch, SectorId};
@@ -57,7 +57,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "cluster plan",
         usage: "",
         summary: "the staged changes and their effect",
-        options: &[value("balance"), value("bytes-per-second")],
+        options: &[value("balance"), value("bytes-per-second"), flag("apply")],
         parse: plan,
         help: PLAN_HELP,
     },
@@ -176,6 +176,14 @@ fn weight(given: &Arguments<'_>) -> Result<Vec<Typed>, Failure> {
 fn plan(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.none()?;
     let balance = given.value("balance", "load or count")?;
+    if given.has("apply") {
+        let wrong = || Failure::usage_of("cluster plan", "--apply goes only with --balance count");
+        return if balance == Some(Balance::Count) {
+            stage(given, vec![Typed::Balance])
+        } else {
+            Err(wrong())
+        };
+    }
     let (rate, prints) =
         (bytes_per_second(given)?, if balance.is_some() { Prints::Change } else { Prints::Report });
     let command = Command::report(move |store, out| membership::plan(store, out, rate, balance));
@@ -321,6 +329,7 @@ weigh 100.
 
 const PLAN_HELP: &str = "\
 gtstore cluster plan [--balance load|count] [--bytes-per-second SIZE]
+gtstore cluster plan --balance count --apply
 
 The staged changes and their effect: a row for each node with its state, sectors and
 those it is first in, now and after it; the copies and bytes that it gets, as far as it is
@@ -334,7 +343,8 @@ of them in the last half minute or so, measured now: each node is to have as muc
 weight says, and between half and twice its share of sectors. At most one copy in eight moves
 for it in one plan. The number of sectors is fixed: none is split, and one that is hotter than a
 node's whole share stays hot. A later plan, as for a join, goes by number again unless it is
-told the same. --balance count stages just that: by number.
+told the same. --balance count stages just that: by number. It also moves copies apart that
+share a host, and with --apply it is carried out at once.
 'WARNING' names sectors whose every copy is on dead nodes ('orphans'): applying loses their
 keys. Where nothing is staged: what is under way.
 ";

@@ -43,6 +43,7 @@ pub(crate) enum Typed {
     Replace { dead: Named, by: Option<Named> },
     Move { to: Named, first: SectorId, last: SectorId },
     Weight { node: Named, weight: u16 },
+    Balance,
 }
 
 impl Typed {
@@ -56,6 +57,7 @@ impl Typed {
             }
             Typed::Move { to, first, last } => Change::Move { to: find(to)?, first: *first, last: *last },
             Typed::Weight { node, weight } => Change::Weight { node: find(node)?, weight: *weight },
+            Typed::Balance => Change::Balance { load: 0 },
         })
     }
 }
