@@ -25,6 +25,8 @@ lay_out() {
   local share=$1/share server page
   install_programs "$programs" "$1/bin" gtstore gtstore-load
   install -D -m 644 -t "$2" "$package"/systemd/*.{service,timer}
+  cat "$package"/systemd/{gtstore-storage.service,instance.conf} >"$2/gtstore-storage@.service"
+  install -t "$1/bin" "$package/gtstore-nodes"
   install -D -m 644 "$package/systemd/sysusers.conf" "$1/lib/sysusers.d/gtstore.conf"
   install -D -m 644 "$package/systemd/tmpfiles.conf" "$1/lib/tmpfiles.d/gtstore.conf"
   install -D -m 644 -t "$share/doc/gtstore" "$project/README.md"
@@ -41,15 +43,17 @@ lay_out() {
     ln -s gtstore.fish "$share/fish/vendor_completions.d/$server.fish"
   done
   "$programs/gtstore" man "$share/man/man1" 2>"$work/said" || fail "$(cat "$work/said")"
-  load_page >"$share/man/man1/gtstore-load.1"
+  help_page "$programs/gtstore-load" 'put a GTStore cluster under load' >"$share/man/man1/gtstore-load.1"
+  help_page "$package/gtstore-nodes" 'run several GTStore nodes on one machine' >"$share/man/man1/gtstore-nodes.1"
   gzip -9n "$share"/man/man1/*.1
 }
 
-# The man page of the load generator, which is its help.
-load_page() {
-  printf '%s\n' ".TH GTSTORE-LOAD 1 \"\" \"gtstore $version\" \"GTStore Manual\"" '.SH NAME' \
-    'gtstore-load \- put a GTStore cluster under load' '.SH DESCRIPTION' '.nf'
-  "$programs/gtstore-load" --help | sed 's/\\/\\e/g; s/-/\\-/g; s/^/\\\&/'
+# help_page PROGRAM SUMMARY: a man page that is the program's help.
+help_page() {
+  local name=${1##*/}
+  printf '%s\n' ".TH ${name^^} 1 \"\" \"gtstore $version\" \"GTStore Manual\"" '.SH NAME' \
+    "$name \\- $2" '.SH DESCRIPTION' '.nf'
+  "$1" --help | sed 's/\\/\\e/g; s/-/\\-/g; s/^/\\\&/'
 }
 
 make_archive() {

@@ -72,9 +72,9 @@ docker cp --quiet "${archives[0]}" "$name-db3:/root/"
 on db3 "cd /root; $(sed -n 's/^\$ \(sudo tar .*\|sudo systemd-sysusers.*\)/\1/p' "$project/docs/deploy.md")"
 units=("$package"/systemd/*.{service,timer})
 for host in db1 db3; do
-  said=$(on $host "systemd-analyze verify ${units[*]##*/} 2>&1") || fail "$said"
+  said=$(on $host "systemd-analyze verify ${units[*]##*/} gtstore-storage@7402.service 2>&1") || fail "$said"
   [ -z "$said" ] || fail "$said"
-  on $host 'man -w gtstore gtstore-put gtstore-manager gtstore-storage gtstore-load >/dev/null'
+  on $host 'man -w gtstore gtstore-put gtstore-manager gtstore-storage gtstore-load gtstore-nodes >/dev/null'
 done
 on db1 'systemd-analyze security --threshold 20 gtstore-storage.service >/tmp/report; tail -n 1 /tmp/report'
 
@@ -128,11 +128,33 @@ docker restart --time 60 "$name-db1" >/dev/null
 await db1 "$admin health"
 on db1 'journalctl -o cat _PID=1 | grep "^Stop.* GTStore" | tail -n 4 | head -n 2 | tail -n 1 | grep "Stopped.*node"'
 
+step "three nodes on db2 and two on db3"
+invitation=$(on db1 "$admin certs invite nodes 3" | grep -o 'gtsi_[^ ]*')
+on db2 "echo $invitation >/etc/gtstore/invitation; gtstore-nodes 3"
+on db3 "echo $invitation >/etc/gtstore/invitation; gtstore-nodes 2"
+on db2 'grep -q "^memory-bytes = \"30%\"" /etc/gtstore/storage.toml; test -s /var/lib/gtstore-storage-7403/tls/cert.pem'
+on db2 '! gtstore-nodes 2'
+await db1 "$admin health && $admin status | grep db2-7403 && $admin status | grep db3-7402"
+on db1 "$admin cluster transfers --watch >/dev/null; $admin health"
+
+step "a machine's nodes restart in turn, and may all be down"
+on db2 "journalctl --cursor-file /tmp/cursor -n 1 >/dev/null; systemctl restart 'gtstore-storage*'; journalctl --sync"
+turns=$(on db2 'journalctl --cursor-file /tmp/cursor -o cat _PID=1' |
+  sed -n 's/^St\(opped\|arted\) .*storage node.*/\1/p' | xargs)
+[ "$turns" = "opped arted opped arted opped arted" ] || fail "the nodes have not taken turns: $turns"
+on db2 "systemctl restart gtstore-manager 'gtstore-storage*'"
+await db1 "$admin health"
+on db2 "systemctl stop 'gtstore-storage*'"
+on db1 "for key in \$(seq 30); do $admin put -w 2 key\$key 1; $admin get -r 2 key\$key; done >/dev/null"
+docker restart --time 60 "$name-db2" >/dev/null
+await db1 "$admin health"
+
 step "removal keeps the data"
 on db1 'dpkg --purge gtstore >/dev/null; test ! -e /usr/bin/gtstore; test ! -e /etc/gtstore'
 on db1 '! systemctl is-active --quiet gtstore-manager gtstore-storage'
-on db2 'systemctl stop gtstore-storage'
-on db3 'systemctl stop gtstore-storage'
+on db2 'dpkg --purge gtstore >/dev/null; test -d /var/lib/gtstore-storage-7402/data'
+on db2 '! systemctl is-active --quiet gtstore-storage@7402 gtstore-storage@7403'
+on db3 "systemctl stop 'gtstore-storage*'"
 on db1 'dpkg --install /root/gtstore.deb >/dev/null; systemctl start gtstore-manager gtstore-storage'
 await db1 "[ \"\$($admin get -r 1 greeting)\" = hello ]"
 step "all is well"
