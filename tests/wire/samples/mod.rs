@@ -237,6 +237,7 @@ family!(NodeToManager {
     Resizing,
     WantKeyspace,
     Lost,
+    Machine,
     WantFlush,
     WantSeal,
     Flush
