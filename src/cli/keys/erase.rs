@@ -36,7 +36,7 @@ pub(crate) fn erase(store: &mut Store, out: &mut Output<'_>, erasure: &Erasure, 
         (Format::Json, receipt) => out.json(json_receipt(&receipt))?,
         (Format::Plain, receipt) => out.text(&plain(&lines(&receipt)))?,
         (Format::Table, receipt) => {
-            print(out, &receipt, &ask_labels(store, Format::Table), progress.seconds())?
+            print(out, &receipt, &ask_labels(store, Format::Table), progress.seconds())?;
         }
     }
     Ok(())
