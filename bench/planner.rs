@@ -17,11 +17,13 @@ fn option(name: &str, usual: u16) -> u16 {
 }
 
 fn main() {
-    println!("{:>6} {:>8} {:>6}  {:<22} {:>10} {:>8}", "nodes", "sectors", "zones", "change", "ms", "moved");
+    println!(" nodes  sectors  zones  hosts  {:<22} {:>10} {:>8}", "change", "ms", "moved");
     let usual = option("--sectors", 1024).min(1024);
-    for (nodes, sectors, zones) in [(100, usual, 0), (100, usual, 10), (100, usual, 3), (100, 16 * usual, 10)]
+    for (sectors, zones, hosts) in
+        [(usual, 0, 100), (usual, 10, 100), (usual, 3, 100), (usual, 0, 25), (16 * usual, 10, 100)]
     {
-        let table = cluster(nodes, sectors, zones);
+        let mut table = cluster(100, sectors, zones);
+        table.members.iter_mut().for_each(|(id, member)| member.addr = format!("h{}:{id}", id.0 % hosts));
         report(&table, zones, "first placement", plan);
         let table = settled(&table);
         for (what, change) in CHANGES {
@@ -95,7 +97,7 @@ fn add(table: &mut Table, zones: usize, weight: u16) {
     let id = table.next_node;
     let zone = if zones == 0 { String::new() } else { format!("zone-{}", id.0 as usize % zones) };
     let member =
-        Member { addr: String::new(), disk_uuid: DiskUuid(0), zone, weight, state: MemberState::Normal };
+        Member { addr: format!("n{id}:1"), disk_uuid: DiskUuid(0), zone, weight, state: MemberState::Normal };
     table.members.insert(id, member);
     table.next_node = NodeId(id.0 + 1);
 }
@@ -137,5 +139,6 @@ fn report(table: &Table, zones: usize, what: &str, plan: impl Fn(&Table) -> gtst
     }
     assert_eq!(validate(table, &next(table, &made), &BTreeSet::new()), Ok(()));
     let (nodes, sectors) = (table.present().count(), table.sectors.len());
-    println!("{nodes:>6} {sectors:>8} {zones:>6}  {what:<22} {best:>10.1} {:>8}", made.moved);
+    let hosts = table.present().map(|(node, _)| table.host(node)).collect::<BTreeSet<_>>().len();
+    println!("{nodes:>6} {sectors:>8} {zones:>6} {hosts:>6}  {what:<22} {best:>10.1} {:>8}", made.moved);
 }

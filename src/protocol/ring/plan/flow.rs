@@ -16,6 +16,12 @@ pub(super) struct Flow {
     prices: Vec<i64>,
 }
 
+/// A vertex with which a path can go on. The lowest preference is tried first.
+struct Choice {
+    to: usize,
+    preference: i64,
+}
+
 impl Flow {
     /// Computes the min-cost flow, in which each copy of a sector is one unit that must reach the sink through its
     /// owner. That is always feasible: a member takes any number of copies at some cost, and each sector's limits on
@@ -108,18 +114,26 @@ impl Flow {
     fn path(&self, source: usize, levels: &mut [usize]) -> Option<Vec<usize>> {
         let mut path = vec![source];
         let mut arcs = Vec::new();
+        // For each vertex of the path, the choices that are left. Most of a sector's hosts are dead ends, and its arcs
+        // would otherwise be derived again after each.
+        let mut untried: Vec<Vec<Choice>> = Vec::new();
         while let Some(&from) = path.last() {
             if from == self.network.sink() {
                 return Some(path);
             }
-            self.network.arcs(from, &mut arcs);
-            let goes_on = |arc: &&Arc| levels[arc.to] == path.len() && self.reduced(from, **arc) == 0;
-            let next = arcs.iter().filter(goes_on).min_by_key(|arc| self.network.preference(arc.to));
-            match next {
-                Some(arc) => path.push(arc.to),
+            if untried.len() < path.len() {
+                self.network.arcs(from, &mut arcs);
+                let goes_on = |arc: &&Arc| levels[arc.to] == path.len() && self.reduced(from, **arc) == 0;
+                let choice = |arc: &Arc| Choice { to: arc.to, preference: self.network.preference(arc.to) };
+                untried.push(arcs.iter().filter(goes_on).map(choice).collect());
+            }
+            let choices = &mut untried[path.len() - 1];
+            match (0..choices.len()).min_by_key(|&at| choices[at].preference) {
+                Some(at) => path.push(choices.remove(at).to),
                 None => {
                     levels[from] = NEVER;
                     path.pop();
+                    untried.pop();
                 }
             }
         }

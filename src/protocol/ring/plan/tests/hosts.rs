@@ -10,7 +10,11 @@ fn add_on(table: &mut Table, host: usize, zone: &str) -> NodeId {
 
 /// A cluster without owners, in which host `h` has `sizes[h]` nodes.
 fn on_hosts(n: u8, sizes: &[usize]) -> Table {
-    let mut table = Table::new(ClusterId(1), n, 64);
+    with_sectors(n, sizes, 64)
+}
+
+fn with_sectors(n: u8, sizes: &[usize], sectors: u16) -> Table {
+    let mut table = Table::new(ClusterId(1), n, sectors);
     for (host, &size) in sizes.iter().enumerate() {
         for _ in 0..size {
             add_on(&mut table, host, "");
@@ -75,6 +79,34 @@ fn a_placement_that_ignored_hosts_is_mended_by_one_plan() {
     let mended = checked(&table);
     assert_eq!(most_on_a_host(&mended), 1);
     assert!(spread(loads(&mended).values().map(|load| load.0)) <= 1);
+}
+
+#[test]
+fn large_clusters_on_shared_hosts_are_planned_in_one_go() {
+    for (sizes, sectors) in [(&[4; 25][..], 1024), (&[3; 10], 16384)] {
+        let mut table = settled(&with_sectors(3, sizes, sectors));
+        add_on(&mut table, 0, "");
+        let plan = plan(&table);
+        check_sound(&table, &plan);
+        let next = apply(&table, &plan);
+        assert_eq!(most_on_a_host(&next), 1);
+        assert!(spread(loads(&next).values().map(|load| load.0)) <= 1);
+    }
+}
+
+#[test]
+fn a_successor_gets_the_sectors_of_the_dead_node_and_nothing_else_moves() {
+    for sizes in [&[2, 2, 2][..], &[2, 2, 2, 2]] {
+        for is_neighbour_away in [false, true] {
+            let mut table = checked(&on_hosts(3, sizes));
+            let held = loads(&table)[&NodeId(1)].0;
+            table.members.get_mut(&NodeId(1)).unwrap().state = MemberState::Lost;
+            let successor = add_on(&mut table, 0, "");
+            let away = BTreeSet::from_iter(is_neighbour_away.then_some(NodeId(2)));
+            let plan = plan_around(&table, &[], &away);
+            assert_eq!((plan.moved, loads(&apply(&table, &plan))[&successor].0), (held, held), "{sizes:?}");
+        }
+    }
 }
 
 #[test]
