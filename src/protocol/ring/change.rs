@@ -359,11 +359,15 @@ pub fn give_up(table: &mut Table, dead: NodeId) {
     }
 }
 
-/// Moves a dead node's slots to `by`, except in sectors where `by` already has a slot.
+/// Moves a dead node's slots to `by`, except in sectors where `by` already has a slot, or where its host would get a
+/// further copy. Those are left to the planner, which would otherwise move a live copy during the rebuild.
 fn hand_over(next: &mut Table, dead: NodeId, by: NodeId) {
-    let since = next.epoch;
+    let (since, host) = (next.epoch, next.host(by));
+    let is_beside =
+        |&node: &NodeId| next.host(node) == host && next.host(dead) != host && !next.is_lost(node);
+    let taken: BTreeSet<NodeId> = next.members.keys().copied().filter(is_beside).chain([by]).collect();
     for sector in &mut next.sectors {
-        if sector.nodes(sector.slots.len()).any(|node| node == by) {
+        if sector.nodes(sector.slots.len()).any(|node| taken.contains(&node)) {
             continue;
         }
         for slot in &mut sector.slots {
@@ -433,6 +437,23 @@ mod tests {
                 }
                 Slot::Settled(node) => assert_ne!(node, NodeId(3)),
             }
+        }
+    }
+
+    #[test]
+    fn a_replacement_on_another_host_gets_no_copy_beside_one_of_that_host() {
+        let mut table = cluster(4);
+        table.members.iter_mut().for_each(|(id, member)| member.addr = format!("h{id}:1"));
+        let spare = Member { state: Waiting, addr: "h1:2".to_owned(), ..table.members[&NodeId(1)].clone() };
+        table.members.insert(NodeId(5), spare);
+        let next = enacted(&table, &[Change::Replace { dead: NodeId(3), by: Some(NodeId(5)) }]).unwrap();
+        for (before, after) in table.sectors.iter().zip(&next.sectors) {
+            let rebuild = Slot::Moving { old: NodeId(3), new: NodeId(5), since: Epoch(2) };
+            let has = |node| before.holders(3).any(|holder| holder == NodeId(node));
+            assert!(
+                !(has(1) && after.slots.contains(&rebuild))
+                    && !after.slots.contains(&Slot::Settled(NodeId(3)))
+            );
         }
     }
 
