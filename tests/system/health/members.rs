@@ -1,6 +1,6 @@
 //! Changes of the membership that would lose keys, or move more of them than they must.
 
-use super::{gtstore, id_of, partition, text};
+use super::{findings, gtstore, id_of, of_kind, partition, text};
 use crate::common::cluster::Cluster;
 use crate::common::process::Port;
 use crate::common::secure::complaint;
@@ -23,6 +23,27 @@ fn ends_with(cluster: &Cluster, line: &str, code: i32, words: &str) {
 
 fn json_of(cluster: &Cluster, line: &str) -> Value {
     serde_json::from_str(&run(cluster, &format!("{line} -o json")).1).unwrap()
+}
+
+#[test]
+fn copies_on_one_machine_are_reported_until_the_advised_command_moves_them_apart() {
+    let mut cluster = Cluster::of(3, 2, 64, &["--min-nodes", "3"]);
+    for (at, machine) in ["left", "left", "right"].into_iter().enumerate() {
+        cluster.nodes[at].stop();
+        cluster.nodes[at].add_args(&["--machine", machine]);
+        cluster.start_node(at);
+    }
+    let table = || cluster.store().table(Target::Manager).ok();
+    wait_until("the machines in the table", || table().filter(|table| table.machines.len() == 3));
+    cluster.settle();
+    let found = findings(&cluster, &["shared_hosts"]);
+    let command = of_kind(&found, "shared_hosts")["advice"].as_str().unwrap().split('\'').nth(1).unwrap();
+    ends_with(&cluster, command.strip_prefix("gtstore ").unwrap(), 0, "");
+
+    let moved = wait_until("the end of the moves", || table().filter(|table| !table.is_moving()));
+    let alone = NodeId(id_of(&cluster, 2));
+    assert!(moved.sectors.iter().all(|sector| sector.holders(2).any(|holder| holder == alone)));
+    wait_until("all to be well", || (run(&cluster, "health").0 == Some(0)).then_some(()));
 }
 
 #[test]

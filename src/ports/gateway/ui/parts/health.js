@@ -16,7 +16,7 @@ const DISK_WARNING = 0.9;
  * @type {[string[], string, string][]} */
 const DETAILS = [
   [["split", "manager_cut_off", "distance"], "cluster/network", "Show the network"],
-  [["short", "lost", "no_quorum", "no_majority"], "cluster/ring", "Show the ring"],
+  [["short", "lost", "no_quorum", "no_majority", "shared_hosts", "few_hosts"], "cluster/ring", "Show the ring"],
   [["hints", "hints_dropped", "given_up", "copies_stuck"], "cluster/transfers", "Show transfers"],
   [["manager", "manager_disk", "standby", "sealed"], "cluster/nodes", "Show the managers"],
 ];
