@@ -120,7 +120,7 @@ fn stuck_moves(survey: &Survey, up: &BTreeSet<NodeId>) -> impl Iterator<Item = (
     })
 }
 
-/// Nodes that lack writes, as reported by the holders that dropped their hints.
+/// Nodes that lack writes, as reported by the nodes that keep no hints for them.
 pub(super) fn lacking(survey: &Survey) -> impl Iterator<Item = Finding> {
     let mut lacking: BTreeMap<NodeId, u64> = BTreeMap::new();
     for hint in survey.hints.values().flatten().filter(|hint| hint.lacking > 0) {
@@ -129,11 +129,11 @@ pub(super) fn lacking(survey: &Survey) -> impl Iterator<Item = Finding> {
     lacking.into_iter().map(|(node, count)| {
         let copies = count_of(count, "copy", "copies");
         let text = format!(
-            "node {node} lacks writes for which hints had no room: {copies} of sectors to compare with its own"
+            "node {node} lacks writes for which there are no hints: {copies} of sectors to compare with its own"
         );
-        let advice = "Writes that did not fit into the hints ('--hint-bytes') are repaired automatically when the \
-                      node is back. While hints are full, a write that needs fallbacks for two owners may fail: \
-                      restart or replace the node soon.";
+        let advice = "Strong writes, and those that did not fit into the hints ('--hint-bytes'), are repaired \
+                      automatically when the node is back. While hints are full, a write that needs fallbacks for two \
+                      owners may fail: restart or replace the node soon.";
         Finding::new("hints_dropped", text, advice).about(node).counting(count)
     })
 }
