@@ -142,6 +142,25 @@ fn nodes_stay_ready_while_fallbacks_stand_in_for_two_dead_owners() {
 }
 
 #[test]
+fn another_node_may_stop_as_soon_as_one_that_lost_its_directory_is_ready() {
+    let mut cluster = Cluster::new(3, 3);
+    cluster.create_strong("accounts", Durability::Sync);
+    cluster.store_in("accounts", 0).put("ann", "1").unwrap();
+    wait_ready(&mut cluster.nodes);
+    cluster.nodes[2].kill();
+    std::fs::remove_dir_all(&cluster.nodes[2].dir).unwrap();
+    cluster.start_node(2);
+    wait_until("the successor to be ready", || {
+        assert!(cluster.nodes[..2].iter_mut().all(is_ready), "the others stay in the load balancer");
+        is_ready(&mut cluster.nodes[2]).then_some(())
+    });
+    cluster.nodes[1].kill();
+    let mut store = cluster.store_in("accounts", 0);
+    let entry = wait_until("a majority with the successor", || store.get("ann").ok());
+    assert_eq!(entry.value().unwrap(), "1");
+}
+
+#[test]
 fn nodes_can_be_started_one_by_one_each_when_the_last_is_ready() {
     let mut cluster = Cluster::new(3, 3);
     cluster.create_strong("accounts", Durability::Sync);
