@@ -364,7 +364,8 @@ fn a_node_lacks_what_hints_had_no_room_for_until_that_has_been_compared() {
     };
     let mut survey = survey(&[(1, &[UP, UP]), (2, &[UP, UP])]);
     survey.hints = BTreeMap::from([(NodeId(1), vec![hint(9, 2)]), (NodeId(2), vec![hint(5, 1)])]);
-    let text = "node 3 lacks writes for which there are no hints: 3 copies of sectors to compare with its own";
+    let text =
+        "node 3 lacks writes for which there are no hints: 3 copies of sectors to compare with its own";
     assert_eq!(texts(&survey), [text]);
     assert_eq!((findings(&survey)[0].kind, findings(&survey)[0].count), ("hints_dropped", Some(3)));
     survey.hints = BTreeMap::from([(NodeId(1), vec![hint(9, 0)]), (NodeId(2), vec![hint(5, 0)])]);
