@@ -49,7 +49,7 @@ const HEADER_FIELDS_BYTES: usize = 16;
 const MAGIC: [u8; 8] = *b"GTSTLOG\0";
 
 const BATCH: u8 = 2;
-const SHELF: u8 = 3;
+pub(super) const SHELF: u8 = 3;
 const SETTLED: u8 = 4;
 /// The flag in a shard's state record which says that the shard must be rebuilt from its other owners.
 const NEEDS_REBUILD: u8 = 1;

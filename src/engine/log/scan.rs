@@ -8,8 +8,8 @@
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
 use super::record::{
-    NO_SECTOR, RECORD_HEADER_BYTES, Record, RecordError, SEGMENT_HEADER_BYTES, SegmentHead, read_record,
-    read_record_head, read_segment_header,
+    NO_SECTOR, RECORD_HEADER_BYTES, Record, RecordError, SEGMENT_HEADER_BYTES, SHELF, SegmentHead,
+    ShelfRecord, read_record, read_record_head, read_segment_header,
 };
 use crate::index::outline::Location;
 use crate::storage::{FileName, Storage, read_what_is_left};
@@ -163,6 +163,19 @@ impl Scan {
         };
         let lost = if head.shard.1 == NO_SECTOR { Lost::Mark } else { Lost::Of(head.shard) };
         Ok(Found::Bad(Bad { position, end: self.next, lost, what }))
+    }
+
+    /// Reads the next state record of a shard, and of other records only the headers. Damage ends the scan.
+    pub(crate) fn next_shelf(&mut self, storage: &mut impl Storage) -> io::Result<Option<ShelfRecord>> {
+        loop {
+            let front = self.peek(storage, RECORD_HEADER_BYTES + 1)?;
+            let Some(head) = read_record_head(&front, self.next) else { return Ok(None) };
+            if front.get(RECORD_HEADER_BYTES) == Some(&SHELF) {
+                let Found::Record(_, Record::Shelf(record)) = self.next(storage)? else { return Ok(None) };
+                return Ok(Some(record));
+            }
+            self.next = self.next.saturating_add(head.bytes as u64);
+        }
     }
 
     /// At least `length` bytes from the present position on, unless the file has fewer.

@@ -15,6 +15,7 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
+mod drops;
 mod opening;
 pub(super) mod quarantine;
 mod sealed;

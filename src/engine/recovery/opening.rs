@@ -2,6 +2,7 @@
 //!
 //! Runs once at startup. Shards that have lost records go into [`quarantine`](super::quarantine).
 
+use super::drops::Drops;
 use super::quarantine::Quarantine;
 use super::recover_noting_holes;
 use crate::changes::Changes;
@@ -65,6 +66,7 @@ impl Engine {
             shelf_records: ShardMap::default(),
             unreadable: 0,
         };
+        let drops = Drops::find(storage)?;
         let found = recover_noting_holes(
             storage,
             settings.segment_bytes,
@@ -74,9 +76,10 @@ impl Engine {
                 if group.len() > 1 {
                     engine.index.prefetch(group.iter().filter_map(key_of).map(|key| (key, Prefetch::Leaf)));
                 }
-                group.iter().for_each(|record| engine.replay(record));
+                group.iter().filter(|record| !drops.voids(record)).for_each(|record| engine.replay(record));
                 // The node that wrote the log gave the memory of removed keys back, and may have used it for others.
                 engine.index.defragment();
+                engine.valueless.defragment();
             },
         )?;
         engine.log = Appender::new((found.next_position, found.segment), settings);
