@@ -37,9 +37,20 @@ pub(crate) const CACHE_DEAD_PARTS: usize = 5;
 /// Cached values after which a turn stops compacting the cache: about a millisecond.
 pub(crate) const CACHE_VALUES_PER_TURN: usize = 16 << 10;
 /// An arena's objects are moved together once more than one part in this many of its pages is free.
-pub(crate) const ARENA_FREE_PARTS: usize = 6;
+pub(crate) const ARENA_FREE_PARTS: usize = 8;
+/// Moving memory-only values together takes a pass over all keys. So it also waits until it frees one part in this many
+/// of the index's size, which is about a byte for each key that it visits.
+pub(crate) const PINNED_FREE_PARTS: usize = 64;
+/// Expired memory-only values are never freed early while all such values take fewer bytes than this: a few pages.
+pub(crate) const PINNED_KEPT_BYTES_MIN: usize = 256 << 10;
 /// Keys that a turn visits to move index entries together, or to find expired values: about half a millisecond.
 pub(crate) const TIDIED_KEYS_PER_TURN: usize = 2000;
+/// Further keys that a turn visits to move index entries together, for each key that it has removed. A removed key
+/// takes new memory until its record is compacted, and its entry's page is freed only near the end of a pass. So a pass
+/// must end before a few percent more of the keys are gone.
+pub(crate) const TIDIED_KEYS_PER_REMOVAL: usize = 32;
+/// The most removals of one turn that count for this, so that the turn takes a few milliseconds at most.
+pub(crate) const TIDIED_REMOVALS_MAX: usize = 1000;
 /// Least pause between two sweeps for expired values, in milliseconds.
 pub(crate) const EXPIRY_REST_MS: u64 = 1000;
 /// The pause after a sweep for expired values is also a millisecond for this many keys that it visited. So the sweeps

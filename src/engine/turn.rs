@@ -16,8 +16,9 @@ impl Engine {
     pub fn work(&mut self, now: Now) {
         self.clear_dropped();
         self.index.pins.free_ended(SWEEP_KEYS_PER_TURN);
-        self.index.sweep_expired(now, self.log.written_position());
+        self.sweep_expired(now);
         self.index.shrink(self.log.written_position());
+        self.valueless.defragment();
         self.index.follow_clock(now.wall);
         self.build_indexes();
         self.apply_moves();
@@ -35,6 +36,7 @@ impl Engine {
     pub fn deadline(&self) -> Option<Instant> {
         let is_sweeping = self.is_dropping()
             || self.index.pins.has_ended()
+            || self.valueless.is_defragmenting()
             || self.is_salvage_due()
             || self.index.is_shrinking(self.log.written_position());
         let sweeps = is_sweeping.then(|| self.compaction.now().after_ms(SWEEP_EVERY_MS));

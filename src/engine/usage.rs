@@ -57,7 +57,7 @@ impl Engine {
     /// only in the log.
     #[must_use]
     pub fn is_index_full(&self) -> bool {
-        self.index.is_full()
+        self.index.is_full() || self.valueless.is_full
     }
 
     /// Lowers the disk's longest backlog to suit the node's memory budget.

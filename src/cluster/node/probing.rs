@@ -52,6 +52,8 @@ impl Node {
             self.env.peers.gossip(me, self.heartbeat(), &mut self.env.base);
             let agreed = self.env.long_past_for_most(self.env.peers.all().chain([me.node]));
             self.env.replica.engine.limit_emptying(agreed);
+            let reached = self.env.cluster_time().map(|time| time.earliest);
+            self.env.replica.engine.set_cluster_time(reached.unwrap_or_default());
         }
         let wanted = self.env.peers.next_look().into_iter().chain(self.upkeep.handoffs.wake(&self.env));
         self.env.peers.schedule.plan(now, wanted.chain(visits.first().map(|_| now)));

@@ -2,8 +2,8 @@
 //!
 //! A general allocator adds padding, a header and a 64-bit pointer to every object, which dominates memory at a
 //! hundred million keys. Here objects of one size class share 64 KiB pages without headers, and empty pages are
-//! freed. Objects are opaque, and move only on request. The index uses it for entries, the [`Cache`](super::cache::Cache) for
-//! pinned values.
+//! freed. Objects are opaque, and move only on request. It holds index entries, the pinned values of the
+//! [`Cache`](super::cache::Cache), and the keys of [valueless records](crate::log::valueless).
 //!
 //! ```text
 //! handle   | page 19 bits | offset in the page / 8, 13 bits |
@@ -202,6 +202,12 @@ impl Arena {
             > self.page_bytes / ARENA_FREE_PARTS + self.classes_used * PAGE_BYTES
     }
 
+    /// Bytes of the cells in use.
+    #[must_use]
+    pub fn used_bytes(&self) -> usize {
+        self.used_bytes
+    }
+
     /// Bytes of all pages and of the page table.
     #[must_use]
     pub fn bytes(&self) -> usize {
@@ -322,6 +328,12 @@ fn class_bytes(class: usize) -> usize {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    impl Arena {
+        pub(crate) fn pages_ever(&self) -> usize {
+            self.pages.len()
+        }
+    }
 
     #[derive(Clone, Debug)]
     enum Step {

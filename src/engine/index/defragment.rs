@@ -6,40 +6,54 @@
 use super::arena::{Arena, Handle};
 use super::cache::{Cache, Owners};
 use super::entry::Entry;
+use super::shelf::Shelf;
 use super::{Index, shelf_mut};
 use crate::CacheSlot;
-use crate::limits::TIDIED_KEYS_PER_TURN;
+use crate::limits::{PINNED_FREE_PARTS, TIDIED_KEYS_PER_REMOVAL, TIDIED_KEYS_PER_TURN, TIDIED_REMOVALS_MAX};
 use crate::shards::next_shard;
 use gtstore_protocol::types::Shard;
 use smallvec::SmallVec;
 
 /// Where a pass goes on. Keys that shift past it between two turns are left to a later pass.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Cursor {
-    shard: Shard,
+pub(crate) struct Cursor {
+    pub(crate) shard: Shard,
     slot: usize,
+}
+
+impl Cursor {
+    /// Goes on in the table of `shard`, the first that has keys from the cursor on. Returns the next position.
+    pub(crate) fn advance(
+        self,
+        shard: Shard,
+        shelf: &mut Shelf,
+        looks: &mut usize,
+        relocate: impl FnMut(Handle) -> Handle,
+    ) -> Option<Self> {
+        match shelf.relocate(if shard == self.shard { self.slot } else { 0 }, looks, relocate) {
+            Some(slot) => Some(Self { shard, slot }),
+            None => next_shard(shard).map(|shard| Self { shard, slot: 0 }),
+        }
+    }
 }
 
 impl Index {
     /// Does one turn's share of a pass, and begins one if that is worthwhile. Entries of dropped shards cannot be moved,
     /// so no pass begins until they are freed.
     pub(crate) fn defragment(&mut self) {
-        let is_sparse = self.arena.is_sparse() || self.cache.is_pinned_sparse();
-        if self.defragmenting.is_none() && is_sparse && !self.is_dropping() {
+        let frees_values = || self.cache.sparse_pinned_bytes() > self.arena.bytes() / PINNED_FREE_PARTS;
+        if self.defragmenting.is_none() && (self.arena.is_sparse() || frees_values()) && !self.is_dropping() {
             self.defragmenting = Some(Cursor::default());
         }
-        let mut looks = TIDIED_KEYS_PER_TURN;
+        let earned = std::mem::take(&mut self.removed).min(TIDIED_REMOVALS_MAX) * TIDIED_KEYS_PER_REMOVAL;
+        let mut looks = TIDIED_KEYS_PER_TURN + earned;
         while looks > 0
             && let Some(from) = self.defragmenting.take()
         {
             let Some(shard) = self.places(from.shard).next() else { return };
             let Self { shelves, arena, cache, .. } = self;
-            let first = if shard == from.shard { from.slot } else { 0 };
-            let next = shelf_mut(shelves, shard).relocate(first, &mut looks, |it| relocate(it, arena, cache));
-            self.defragmenting = match next {
-                Some(slot) => Some(Cursor { shard, slot }),
-                None => next_shard(shard).map(|shard| Cursor { shard, slot: 0 }),
-            };
+            let shelf = shelf_mut(shelves, shard);
+            self.defragmenting = from.advance(shard, shelf, &mut looks, |it| relocate(it, arena, cache));
         }
     }
 }

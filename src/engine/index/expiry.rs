@@ -2,6 +2,7 @@
 //!
 //! Such a value stays in the index and the log until it is reaped, because this node's clock may be wrong. This sweep
 //! destroys nothing, so it can follow that clock in both directions. Strong keys are deleted by their leader instead.
+//! A memory-only value is in no log, so the sweep only names it, and only if its memory is needed.
 //!
 //! ```text
 //! resting --a value has expired, or the clock was set back--> sweeping the shards that this concerns --> resting
@@ -11,11 +12,11 @@ use super::cache::Owners;
 use super::census::FIRST_UNCOUNTED;
 use super::entry::Entry;
 use super::outline::{Kind, Stored};
-use super::weight::Load;
+use super::weight::bytes_of;
 use super::{Index, shelf_mut};
 use crate::limits::{EXPIRY_KEYS_PER_REST_MS, EXPIRY_REST_MS, TIDIED_KEYS_PER_TURN};
 use crate::shards::next_shard;
-use gtstore_protocol::types::{Instant, KeyspaceId, Now, Shard, WallMs};
+use gtstore_protocol::types::{Instant, Key, KeyspaceId, Now, Shard, WallMs};
 use gtstore_protocol::version::Sibling;
 use std::cmp::Ordering;
 
@@ -37,6 +38,21 @@ struct Schedule {
     until: WallMs,
     /// A lower bound on the expiry of the values that a sweep has yet to handle.
     next: Option<WallMs>,
+    /// Whether a sweep has come upon an expired memory-only value, which may still hold its memory.
+    has_pinned: bool,
+}
+
+/// One turn's share of a sweep.
+struct Slice {
+    now: WallMs,
+    /// Values from this log position on stay cached until a later sweep.
+    written: u64,
+    /// Whether the memory of expired memory-only values is needed.
+    is_short: bool,
+    /// The number of keys that may still be visited.
+    looks: usize,
+    /// The keys with an expired memory-only value, if that memory is needed.
+    pinned: Vec<(Shard, Key)>,
 }
 
 /// The progress of the sweep over all shards.
@@ -64,8 +80,16 @@ impl Schedule {
         self.next = self.next.into_iter().chain(expiry).min();
     }
 
-    fn is_due(self, now: WallMs) -> bool {
-        now < self.until || self.next.is_some_and(|next| next <= now)
+    fn add(&mut self, shard: Self) {
+        self.expect(shard.next);
+        self.until = self.until.max(shard.until);
+        self.has_pinned |= shard.has_pinned;
+    }
+
+    fn is_due(self, slice: &Slice) -> bool {
+        slice.now < self.until
+            || self.next.is_some_and(|next| next <= slice.now)
+            || (self.has_pinned && slice.is_short)
     }
 }
 
@@ -74,7 +98,8 @@ impl Sweep {
     #[inline(always)]
     pub(super) fn note(&mut self, keyspace: KeyspaceId, horizon: &mut Horizon, siblings: &[Sibling<Stored>]) {
         for sibling in siblings {
-            if sibling.expiry.is_some() && !keyspace.is_strong() && keyspace < FIRST_UNCOUNTED {
+            let is_value = || matches!(sibling.content.kind, Kind::Value(_));
+            if sibling.expiry.is_some() && is_value() && !keyspace.is_strong() && keyspace < FIRST_UNCOUNTED {
                 horizon.swept.expect(sibling.expiry);
                 self.schedule.expect(sibling.expiry);
             }
@@ -84,66 +109,74 @@ impl Sweep {
 
 impl Index {
     /// Does one turn's share of the sweep. Values from log position `written` on stay cached until a later sweep.
-    pub(crate) fn sweep_expired(&mut self, now: Now, written: u64) {
+    /// Returns the keys whose expired memory-only values should be freed.
+    pub(crate) fn sweep_expired(&mut self, now: Now, written: u64) -> Vec<(Shard, Key)> {
+        let (is_short, looks) = (self.cache.is_short_of_memory(), TIDIED_KEYS_PER_TURN);
+        let mut slice = Slice { now: now.wall, written, is_short, looks, pinned: Vec::new() };
         if self.expiry.at.is_none() {
-            if !self.expiry.schedule.is_due(now.wall) || now.mono < self.expiry.rest_until {
+            if !self.expiry.schedule.is_due(&slice) || now.mono < self.expiry.rest_until {
                 self.expiry.has_caught_up = true;
-                return;
+                return slice.pinned;
             }
             // The sweep gathers the schedule anew from the shards.
             (self.expiry.schedule, self.expiry.visited) = Default::default();
             self.expiry.at = Some(Shard::default());
         }
-        let mut looks = TIDIED_KEYS_PER_TURN;
-        while looks > 0
+        while slice.looks > 0
             && let Some(from) = self.expiry.at.take()
         {
             let Some(shard) = self.places(from).next() else { break };
-            looks -= 1;
-            self.sweep_shard(shard, now.wall, written, &mut looks);
+            slice.looks -= 1;
+            self.sweep_shard(shard, &mut slice);
             let horizon = shelf_mut(&mut self.shelves, shard).horizon;
             if horizon.tag > 0 {
                 self.expiry.at = Some(shard);
             } else {
                 self.expiry.at = next_shard(shard);
-                self.expiry.schedule.expect(horizon.swept.next);
-                self.expiry.schedule.until = self.expiry.schedule.until.max(horizon.swept.until);
+                self.expiry.schedule.add(horizon.swept);
             }
         }
-        self.expiry.visited += (TIDIED_KEYS_PER_TURN - looks) as u64;
+        self.expiry.visited += (looks - slice.looks) as u64;
         if self.expiry.at.is_none() {
             let rest_ms = EXPIRY_REST_MS.max(self.expiry.visited / EXPIRY_KEYS_PER_REST_MS);
             (self.expiry.rest_until, self.expiry.has_caught_up) = (now.mono.after_ms(rest_ms), true);
         }
+        slice.pinned
     }
 
-    /// Begins or continues the sweep of one shard, if that is due, for about `looks` keys. Counts `looks` down.
-    fn sweep_shard(&mut self, shard: Shard, now: WallMs, written: u64, looks: &mut usize) {
+    /// Begins or continues the sweep of one shard, if that is due.
+    fn sweep_shard(&mut self, shard: Shard, slice: &mut Slice) {
         let Self { shelves, arena, actors, cache, .. } = self;
         let shelf = shelf_mut(shelves, shard);
         let (mut horizon, mut weight) = (shelf.horizon, shelf.weight);
         if horizon.tag == 0 {
-            if !horizon.swept.is_due(now) {
+            if !horizon.swept.is_due(slice) {
                 return;
             }
-            (horizon.sweeping, horizon.swept.next) = (now, None);
+            horizon.sweeping = slice.now;
+            horizon.swept = Schedule { until: horizon.swept.until, ..Schedule::default() };
         }
         let mut last = None;
         for (tag, handle) in shelf.after(std::mem::take(&mut horizon.tag), |_| Ordering::Greater) {
             // Stop only between different tags, because the horizon changes at a tag.
-            if last.replace(tag).is_some_and(|last| last != tag) && *looks == 0 {
+            if last.replace(tag).is_some_and(|last| last != tag) && slice.looks == 0 {
                 horizon.tag = tag;
                 break;
             }
-            *looks = looks.saturating_sub(1);
+            slice.looks = slice.looks.saturating_sub(1);
             let entry = Entry::new(arena.get(handle));
             let (key, outline) = ((shard.0, entry.key()), entry.outline(actors));
-            let load = |until| Load::of(key, outline.siblings(), until);
-            weight.note(key, load(horizon.swept.until), load(horizon.sweeping));
+            let bytes = |until| bytes_of(key, outline.siblings(), until);
+            weight.note(key, bytes(horizon.swept.until), bytes(horizon.sweeping));
+            if outline.siblings().iter().any(|it| it.content.is_pinned() && it.has_expired(horizon.sweeping))
+            {
+                horizon.swept.has_pinned = true;
+                slice.pinned.extend(slice.is_short.then(|| (shard, Key::copy_from_slice(key.1))));
+            }
             for sibling in outline.siblings().iter().filter(|it| matches!(it.content.kind, Kind::Value(_))) {
                 let Stored { kind, location, slot, .. } = sibling.content;
                 match (sibling.has_expired(horizon.sweeping), slot.zip(location)) {
-                    (true, Some((slot, location))) if location.position < written => {
+                    (true, Some((slot, location))) if location.position < slice.written => {
                         cache.remove(slot, kind.value_bytes());
                         arena.change(handle, slot, None);
                     }

@@ -3,10 +3,12 @@
 //! Owns the [`Arena`] of entries, one [`Shelf`] per shard and the [`Cache`] of values, and keeps them consistent.
 //! It never accesses the log. Only the engine calls it.
 
-mod arena;
+pub(super) mod arena;
+#[cfg(test)]
+mod audit;
 mod cache;
 pub(super) mod census;
-mod defragment;
+pub(super) mod defragment;
 mod entry;
 mod expiry;
 #[cfg(test)]
@@ -27,7 +29,7 @@ use self::outline::{CacheSlot, Kind, Location, Outline, Stored};
 use self::pins::{Pin, Pins};
 use self::shelf::{Shelf, tag_in};
 use self::tree::{LEAVES, first_tag, hash_of, hash_of_parts, leaf_of};
-use self::weight::Load;
+use self::weight::bytes_of;
 use crate::limits::{CACHE_CHUNKS_PER_TURN, SWEEP_KEYS_PER_TURN};
 use bytes::Bytes;
 use gtstore_protocol::ring::tag_of;
@@ -87,6 +89,8 @@ pub(super) struct Index {
     shelf_bytes: usize,
     arena: Arena,
     defragmenting: Option<defragment::Cursor>,
+    /// The number of keys removed since the last turn's share of defragmenting.
+    removed: usize,
     expiry: expiry::Sweep,
     actors: Actors,
     cache: Cache,
@@ -110,6 +114,7 @@ impl Index {
             shelf_bytes: 0,
             arena: Arena::default(),
             defragmenting: None,
+            removed: 0,
             expiry: expiry::Sweep::default(),
             actors: Actors::default(),
             cache: Cache::new(cache_bytes),
@@ -195,7 +200,7 @@ impl Index {
         shelf.tree.swap(spot.tag, old_hash, hash_of_parts(spot.tag, after));
         let (key, horizon) = ((spot.shard.0, key), shelf.horizon.at(spot.tag));
         let held = before.map(Outline::siblings).unwrap_or_default();
-        shelf.weight.note(key, Load::of(key, held, horizon), Load::of(key, after.1, horizon));
+        shelf.weight.note(key, bytes_of(key, held, horizon), bytes_of(key, after.1, horizon));
         self.expiry.note(spot.shard.0, &mut shelf.horizon, after.1);
     }
 
@@ -443,11 +448,12 @@ impl Index {
         self.pins.save((shard, spot.tag, key), Some(outline));
         let shelf = shelf_mut(&mut self.shelves, shard);
         shelf.tree.swap(spot.tag, hash_of(spot.tag, outline), 0);
-        let load = Load::of((shard.0, key), outline.siblings(), shelf.horizon.at(spot.tag));
-        shelf.weight.note((shard.0, key), load, Load::default());
+        let bytes = bytes_of((shard.0, key), outline.siblings(), shelf.horizon.at(spot.tag));
+        shelf.weight.note((shard.0, key), bytes, 0);
         self.shelf_bytes -= shelf.footprint();
         shelf.remove(spot.tag, handle);
         self.shelf_bytes += shelf.footprint();
+        self.removed += 1;
         self.forget(handle, (shard.0, key), outline);
     }
 

@@ -38,6 +38,11 @@ impl Stored {
         let kind = Kind::of(sibling);
         Self { kind, location: None, slot: None, damaged: kind == Kind::Emptied && !sibling.has_expired(now) }
     }
+
+    /// Whether this is a value that is in memory and in no log record.
+    pub(crate) fn is_pinned(self) -> bool {
+        self.slot.is_some() && self.location.is_none()
+    }
 }
 
 impl Kind {

@@ -8,10 +8,9 @@
 use super::entry::{self, Entry};
 use super::outline::Outline;
 use super::shelf::Shelf;
-use super::weight::{self, Load, Weight};
+use super::weight::{self, Weight};
 use super::{HashedKey, Index};
 use crate::Engine;
-use gtstore_protocol::ring::WhenFull;
 use gtstore_protocol::types::{KeyspaceId, SectorId, Shard};
 use std::cmp::Ordering;
 
@@ -33,20 +32,11 @@ impl Engine {
         self.index.shelf(shard).map(|shelf| shelf.weight).unwrap_or_default()
     }
 
-    /// The total bytes that these sectors of a keyspace count toward its size limit. Expired memory-only values count
-    /// only where keys are evicted: there they keep no write out, and eviction frees their memory.
+    /// The total bytes that these sectors of a keyspace count toward its size limit.
     #[must_use]
-    pub fn weigh(&self, keyspace: KeyspaceId, sectors: &[SectorId], when_full: WhenFull) -> u64 {
-        let bytes = |weight: &Weight| match when_full {
-            WhenFull::Refuse => weight.bytes,
-            WhenFull::Evict => weight.bytes + weight.expired_pinned_bytes,
-        };
+    pub fn weigh(&self, keyspace: KeyspaceId, sectors: &[SectorId]) -> u64 {
         let shelves = self.index.shelves.get(&keyspace).map_or(&[][..], Vec::as_slice);
-        sectors
-            .iter()
-            .filter_map(|sector| shelves.get(usize::from(sector.0)))
-            .map(|it| bytes(&it.weight))
-            .sum()
+        sectors.iter().filter_map(|sector| shelves.get(usize::from(sector.0))).map(|it| it.weight.bytes).sum()
     }
 
     /// Whether the sizes have stopped counting the values that expired before the engine was opened.
@@ -101,8 +91,7 @@ impl Engine {
                 entry::set_idle(arena.get_mut(handle), true);
             } else if !weight::is_page((shard.0, entry.key())) {
                 let (key, outline) = (entry.key(), entry.outline(actors));
-                let load = Load::of((shard.0, key), outline.siblings(), shelf.horizon.at(tag));
-                let bytes = load.bytes + load.expired_pinned_bytes;
+                let bytes = weight::bytes_of((shard.0, key), outline.siblings(), shelf.horizon.at(tag));
                 goes_on &= bytes == 0 || show(IdleKey { key, outline, bytes });
             }
         }

@@ -17,38 +17,14 @@ pub struct Weight {
     pub bytes: u64,
     /// The part of `bytes` that is in the pages of collections.
     pub page_bytes: u64,
-    /// The bytes of expired memory-only values. They are not part of `bytes`, but hold memory until they are reaped.
-    pub(super) expired_pinned_bytes: u64,
     /// Set when a key loses its value while the shard has collection pages. Those pages may now be orphans.
     pub(super) is_bereft: bool,
 }
 
-/// What one key adds to the fields of [`Weight`] that have the same names.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Load {
-    pub(super) bytes: u64,
-    pub(super) expired_pinned_bytes: u64,
-}
-
-impl Load {
-    /// The load of a key whose values are treated as expired up to the time `horizon`.
-    #[inline(always)]
-    pub(super) fn of(key: (KeyspaceId, &[u8]), siblings: &[Sibling<Stored>], horizon: WallMs) -> Self {
-        let bytes = bytes_of(key, siblings, horizon);
-        let is_pinned = |it: &Sibling<Stored>| it.has_expired(horizon) && it.content.location.is_none();
-        let has_pinned = siblings.iter().any(is_pinned);
-        let expired_pinned_bytes = if has_pinned { bytes_of(key, siblings, WallMs(0)) - bytes } else { 0 };
-        Self { bytes, expired_pinned_bytes }
-    }
-}
-
 impl Weight {
-    /// Updates the counts after a key's load has changed from `before` to `after`.
+    /// Updates the counts after a key's [bytes](bytes_of) have changed from `before` to `after`.
     #[inline(always)]
-    pub(super) fn note(&mut self, key: (KeyspaceId, &[u8]), before: Load, after: Load) {
-        self.expired_pinned_bytes =
-            self.expired_pinned_bytes + after.expired_pinned_bytes - before.expired_pinned_bytes;
-        let (before, after) = (before.bytes, after.bytes);
+    pub(super) fn note(&mut self, key: (KeyspaceId, &[u8]), before: u64, after: u64) {
         if before == after {
             return;
         }
@@ -62,9 +38,13 @@ impl Weight {
     }
 }
 
-/// The bytes that one key counts toward the size limit; 0 if it has no value.
+/// The bytes that one key counts toward the size limit; 0 if it has no value that expires after `horizon`.
 #[inline(always)]
-fn bytes_of((keyspace, key): (KeyspaceId, &[u8]), siblings: &[Sibling<Stored>], horizon: WallMs) -> u64 {
+pub(super) fn bytes_of(
+    (keyspace, key): (KeyspaceId, &[u8]),
+    siblings: &[Sibling<Stored>],
+    horizon: WallMs,
+) -> u64 {
     let length = |sibling: &Sibling<Stored>| match sibling.content.kind {
         Kind::Value(_) if sibling.has_expired(horizon.max(WallMs::DELETED)) => None,
         Kind::Value(bytes) if keyspace.is_strong() => {

@@ -6,38 +6,72 @@
 //!
 //! A stored key has at most one, which goes away with the key. Those of forgotten keys accumulate: each is needed
 //! while an older record of its key may be in the log. They are counted, and too many of them trigger compaction.
+//!
+//! A forgotten key must take less memory here than it took in the index, or a full node could not be emptied. So the
+//! keys are kept as the index keeps them, in an [`Arena`] with a hash table for each shard.
+//!
+//! ```text
+//! cell     | position u64 | record bytes u32 | is forgotten u8 | key bytes u16 | key
+//! ```
 
 use crate::Engine;
+use crate::index::arena::{Arena, Handle};
+use crate::index::defragment::Cursor;
 use crate::index::outline::{Location, Outline};
-use crate::limits::{FORGOTTEN_BYTES_MIN, FORGOTTEN_MAX, KEYS_PER_FORGOTTEN};
+use crate::index::shelf::Shelf;
+use crate::limits::{
+    FORGOTTEN_BYTES_MIN, FORGOTTEN_MAX, KEYS_PER_FORGOTTEN, STORED_KEY_BYTES_MAX, TIDIED_KEYS_PER_TURN,
+};
+use bytes::{Buf, BufMut};
 use gtstore_protocol::types::Shard;
-use smallvec::SmallVec;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use twox_hash::XxHash3_64;
 
-/// A key that is stored inside the map's node if it is short, so that comparing it costs no extra cache miss.
-type InlineKey = SmallVec<[u8; INLINE_KEY_BYTES]>;
-const INLINE_KEY_BYTES: usize = 24;
+/// The bytes of a cell before its key.
+const HEAD_BYTES: usize = 15;
+const _: () = assert!(STORED_KEY_BYTES_MAX <= u16::MAX as usize);
 
 /// The keys whose latest record carries no sibling, with that record's location.
 #[derive(Debug, Default)]
 pub(crate) struct ValuelessRecords {
-    by_key: BTreeMap<Shard, BTreeMap<InlineKey, ValuelessRecord>>,
+    /// The hash tables of the shards that have such keys.
+    shelves: BTreeMap<Shard, Shelf>,
+    /// The tables of dropped shards. Their records count as live until they are freed, a few per turn.
+    dropped: Vec<Shelf>,
+    /// The memory of all tables.
+    shelf_bytes: usize,
+    arena: Arena,
+    defragmenting: Option<Cursor>,
     /// The number of records that mark a key as removed for good (forgotten), and their bytes.
     forgotten: u64,
     forgotten_bytes: u64,
-    /// The sum of the records' `memory_bytes`.
-    bytes: usize,
-    /// The records of dropped shards. They count as live until they are freed, a few per turn.
-    dropped: Vec<BTreeMap<InlineKey, ValuelessRecord>>,
+    /// Set once the arena had no space for a key.
+    pub(crate) is_full: bool,
 }
 
+/// The contents of a cell of the arena.
 #[derive(Clone, Copy, Debug)]
-struct ValuelessRecord {
+struct Cell<'a> {
     location: Location,
     is_forgotten: bool,
-    /// An estimate of the memory that tracking this record takes.
-    memory_bytes: u32,
+    key: &'a [u8],
+}
+
+impl<'a> Cell<'a> {
+    fn read(mut bytes: &'a [u8]) -> Self {
+        let location = Location { position: bytes.get_u64_le(), bytes: bytes.get_u32_le() };
+        let (is_forgotten, key_bytes) = (bytes.get_u8() != 0, usize::from(bytes.get_u16_le()));
+        Self { location, is_forgotten, key: &bytes[..key_bytes] }
+    }
+
+    fn write(self, mut bytes: &mut [u8]) {
+        bytes.put_u64_le(self.location.position);
+        bytes.put_u32_le(self.location.bytes);
+        bytes.put_u8(self.is_forgotten.into());
+        bytes.put_u16_le(self.key.len() as u16);
+        bytes.put_slice(self.key);
+    }
 }
 
 impl ValuelessRecords {
@@ -49,57 +83,84 @@ impl ValuelessRecords {
         location: Location,
         is_forgotten: bool,
     ) -> Option<Location> {
-        // The nodes of a B-tree are about two thirds full.
-        let spilled_bytes = if key.len() > INLINE_KEY_BYTES { key.len() } else { 0 };
-        let memory_bytes = size_of::<(InlineKey, ValuelessRecord)>() * 3 / 2 + spilled_bytes;
-        self.bytes += memory_bytes;
-        let record = ValuelessRecord { location, is_forgotten, memory_bytes: memory_bytes as u32 };
-        let of_shard = self.by_key.entry(shard).or_default();
-        let old = match of_shard.get_mut(key) {
-            Some(known) => Some(std::mem::replace(known, record)),
-            None => of_shard.insert(InlineKey::from_slice(key), record),
+        let cell = Cell { location, is_forgotten, key };
+        let Some(handle) = self.arena.insert_with(HEAD_BYTES + key.len(), |bytes| cell.write(bytes)) else {
+            self.is_full = true;
+            return None;
         };
         if is_forgotten {
             self.forgotten += 1;
             self.forgotten_bytes += u64::from(location.bytes);
         }
-        self.uncount(old)
+        let (shelf, tag) = (self.shelves.entry(shard).or_default(), tag_of(key));
+        match shelf.seek(tag, order(&self.arena, key)) {
+            Ok(at) => {
+                let old = shelf.handle_at(at)?;
+                shelf.replace_at(at, tag, handle);
+                Some(self.free(old))
+            }
+            Err(at) => {
+                self.shelf_bytes -= bytes_of(shelf);
+                shelf.insert_at(at, tag, handle);
+                self.shelf_bytes += bytes_of(shelf);
+                None
+            }
+        }
     }
 
     /// Stops tracking a key. Returns the location of its valueless record, if it had one.
+    #[inline]
     pub(crate) fn remove(&mut self, shard: Shard, key: &[u8]) -> Option<Location> {
-        let of_shard = self.by_key.get_mut(&shard)?;
-        let old = of_shard.remove(key);
-        if of_shard.is_empty() {
-            self.by_key.remove(&shard);
-        }
-        self.uncount(old)
+        let handle = self.find(shard, key)?;
+        self.unlink(shard, tag_of(key), handle)
     }
 
     /// Removes a shard's valueless records before log position `below`, and returns their number.
     pub(crate) fn remove_older(&mut self, shard: Shard, below: u64) -> usize {
-        let Some(mut of_shard) = self.by_key.remove(&shard) else { return 0 };
-        let old = of_shard.extract_if(.., |_, said| said.location.position < below);
-        let removed = old.filter_map(|(_, said)| self.uncount(Some(said))).count();
-        self.by_key.extend((!of_shard.is_empty()).then_some((shard, of_shard)));
-        removed
+        let is_old = |handle| Cell::read(self.arena.get(handle)).location.position < below;
+        let all = self.shelves.get(&shard).into_iter().flat_map(Shelf::iter);
+        let old: Vec<(u32, Handle)> = all.filter(|&(_, handle)| is_old(handle)).collect();
+        old.into_iter().filter_map(|(tag, handle)| self.unlink(shard, tag, handle)).count()
     }
 
     /// Stops tracking a shard's keys at once. [`pop_dropped`](Self::pop_dropped) frees their records.
     pub(crate) fn drop_shard(&mut self, shard: Shard) {
-        self.dropped.extend(self.by_key.remove(&shard));
+        self.dropped.extend(self.shelves.remove(&shard));
     }
 
     /// Frees one record of a dropped shard, and returns its location.
     pub(crate) fn pop_dropped(&mut self) -> Option<Location> {
-        let old = self.dropped.last_mut()?.pop_last();
-        self.dropped.pop_if(|records| records.is_empty());
-        self.uncount(old.map(|(_, record)| record))
+        let shelf = self.dropped.last_mut()?;
+        self.shelf_bytes -= bytes_of(shelf);
+        let last = shelf.pop();
+        self.shelf_bytes += bytes_of(shelf);
+        self.dropped.pop_if(|shelf| shelf.is_empty());
+        last.map(|handle| self.free(handle))
     }
 
-    /// An estimate of the memory used, in bytes.
+    /// Does one turn's share of [moving the keys together](crate::index::defragment), if that is worthwhile.
+    pub(crate) fn defragment(&mut self) {
+        if self.defragmenting.is_none() && self.arena.is_sparse() && !self.is_dropping() {
+            self.defragmenting = Some(Cursor::default());
+        }
+        let mut looks = TIDIED_KEYS_PER_TURN;
+        while looks > 0
+            && let Some(from) = self.defragmenting.take()
+        {
+            let Some((&shard, shelf)) = self.shelves.range_mut(from.shard..).next() else { return };
+            let relocate = |handle| self.arena.relocate(handle).unwrap_or(handle);
+            self.defragmenting = from.advance(shard, shelf, &mut looks, relocate);
+        }
+    }
+
+    /// Whether [`defragment`](Self::defragment) has work for another turn.
+    pub(crate) fn is_defragmenting(&self) -> bool {
+        self.defragmenting.is_some()
+    }
+
+    /// The memory used, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.bytes
+        self.shelf_bytes + self.arena.bytes()
     }
 
     /// Whether there are records of dropped shards.
@@ -107,35 +168,29 @@ impl ValuelessRecords {
         !self.dropped.is_empty()
     }
 
-    fn uncount(&mut self, old: Option<ValuelessRecord>) -> Option<Location> {
-        let old = old?;
-        self.bytes -= old.memory_bytes as usize;
-        if old.is_forgotten {
-            self.forgotten -= 1;
-            self.forgotten_bytes -= u64::from(old.location.bytes);
-        }
-        Some(old.location)
-    }
-
     /// Where a key's latest record is, if that record is valueless.
     pub(crate) fn get(&self, shard: Shard, key: &[u8]) -> Option<Location> {
-        self.by_key.get(&shard)?.get(key).map(|said| said.location)
+        self.find(shard, key).map(|handle| Cell::read(self.arena.get(handle)).location)
     }
 
-    /// A shard's tracked keys after the key `after`, with their record locations.
+    /// A shard's tracked keys after the key `after`, with their record locations. The order is fixed, but arbitrary.
     pub(crate) fn after(
         &self,
         shard: Shard,
         after: Option<&[u8]>,
     ) -> impl Iterator<Item = (&[u8], Location)> {
-        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        let keys = self.by_key.get(&shard).map(|keys| keys.range::<[u8], _>(range));
-        keys.into_iter().flatten().map(|(key, said)| (&key[..], said.location))
+        let handles = self.shelves.get(&shard).map(|shelf| {
+            let compare =
+                move |handle| after.map_or(Ordering::Greater, |key| order(&self.arena, key)(handle));
+            shelf.after(after.map_or(0, tag_of), compare)
+        });
+        let cells = handles.into_iter().flatten().map(|(_, handle)| Cell::read(self.arena.get(handle)));
+        cells.map(|cell| (cell.key, cell.location))
     }
 
     /// The shards that have valueless records.
     pub(crate) fn shards(&self) -> impl Iterator<Item = Shard> {
-        self.by_key.keys().copied()
+        self.shelves.keys().copied()
     }
 
     /// All tracked keys with their record locations.
@@ -150,7 +205,7 @@ impl ValuelessRecords {
         first: Shard,
         after: Option<&[u8]>,
     ) -> impl Iterator<Item = (Shard, &[u8], Location)> {
-        self.by_key.range(first..).flat_map(move |(&shard, _)| {
+        self.shelves.range(first..).flat_map(move |(&shard, _)| {
             let keys = self.after(shard, after.filter(|_| shard == first));
             keys.map(move |(key, location)| (shard, key, location))
         })
@@ -164,6 +219,48 @@ impl ValuelessRecords {
             && (self.forgotten > FORGOTTEN_MAX
                 || self.forgotten_bytes > garbage_bytes.max(FORGOTTEN_BYTES_MIN))
     }
+
+    #[inline]
+    fn find(&self, shard: Shard, key: &[u8]) -> Option<Handle> {
+        let shelf = self.shelves.get(&shard)?;
+        shelf.handle_at(shelf.seek(tag_of(key), order(&self.arena, key)).ok()?)
+    }
+
+    /// Takes a key out of its shard's table, and frees it.
+    fn unlink(&mut self, shard: Shard, tag: u32, handle: Handle) -> Option<Location> {
+        let shelf = self.shelves.get_mut(&shard)?;
+        self.shelf_bytes -= bytes_of(shelf);
+        shelf.remove(tag, handle);
+        self.shelf_bytes += bytes_of(shelf);
+        if shelf.is_empty() {
+            self.shelves.remove(&shard);
+        }
+        Some(self.free(handle))
+    }
+
+    fn free(&mut self, handle: Handle) -> Location {
+        let Cell { location, is_forgotten, .. } = Cell::read(self.arena.get(handle));
+        if is_forgotten {
+            self.forgotten -= 1;
+            self.forgotten_bytes -= u64::from(location.bytes);
+        }
+        self.arena.remove(handle);
+        location
+    }
+}
+
+/// The low half of a key's hash. Keys are reaped in the order of the high half, which would crowd one end of a table.
+fn tag_of(key: &[u8]) -> u32 {
+    XxHash3_64::oneshot(key) as u32
+}
+
+/// Compares the key in a cell with `key`.
+fn order(arena: &Arena, key: &[u8]) -> impl Fn(Handle) -> Ordering {
+    move |handle| Cell::read(arena.get(handle)).key.cmp(key)
+}
+
+fn bytes_of(shelf: &Shelf) -> usize {
+    if shelf.is_empty() { 0 } else { shelf.bytes() + size_of::<Shelf>() }
 }
 
 impl Engine {
@@ -194,6 +291,32 @@ mod tests {
     use gtstore_protocol::types::{Key, KeyspaceId, SectorId};
 
     const SHARD: Shard = (KeyspaceId(0), SectorId(0));
+
+    #[test]
+    fn keys_are_listed_once_across_pages_and_found_after_they_have_moved() {
+        let mut valueless = ValuelessRecords::default();
+        let location = |position| Location { position, bytes: 50 };
+        for number in 0..30_000_u64 {
+            valueless.insert(SHARD, &number.to_be_bytes(), location(number), true);
+        }
+        let (full, mut after, mut kept) = (valueless.bytes(), None::<Vec<u8>>, Vec::new());
+        loop {
+            let page = valueless.after(SHARD, after.as_deref()).take(7).map(|(_, it)| it.position);
+            let page: Vec<u64> = page.collect();
+            let Some(last) = page.last() else { break };
+            after = Some(last.to_be_bytes().to_vec());
+            for number in page {
+                match number % 10 {
+                    0 => kept.push(number),
+                    _ => assert_eq!(valueless.remove(SHARD, &number.to_be_bytes()), Some(location(number))),
+                }
+            }
+            valueless.defragment();
+        }
+        assert_eq!((kept.len(), valueless.forgotten), (3000, 3000));
+        assert!(kept.iter().all(|&it| valueless.get(SHARD, &it.to_be_bytes()) == Some(location(it))));
+        assert!(valueless.bytes() < full / 2, "{} of {full}", valueless.bytes());
+    }
 
     #[test]
     fn few_long_keys_are_too_many_once_they_pass_the_allowed_garbage() {

@@ -82,7 +82,8 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability, reuses_
             let read: Vec<_> =
                 outlines.iter().map(|(key, _)| engine.read(SHARD, key, |_| true, &Loaded::new())).collect();
             let memory_bytes = if reuses_slots { 0 } else { engine.figures().memory_bytes };
-            let books = format!("{:?}", (&engine.segments, &engine.valueless, &engine.emptied));
+            let valueless: Vec<_> = engine.valueless.iter().collect();
+            let books = format!("{:?}", (&engine.segments, valueless, &engine.emptied));
             (
                 requests,
                 read,

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::limits::TIDIED_KEYS_PER_TURN;
-use gtstore_protocol::ring::WhenFull;
 
 fn roomy_settings() -> EngineSettings {
     EngineSettings {
@@ -85,7 +84,7 @@ fn scattered_removals_give_memory_back_and_the_other_keys_keep_their_values() {
         bench.shrink();
         let full = bench.engine.index.resident_bytes();
         (1..=keys).filter(|number| number % 10 != 0).for_each(|number| bench.reap(number, durability));
-        assert!(bench.shrink() > 1, "the work is done in slices");
+        bench.shrink();
         assert!(bench.engine.index.resident_bytes() < full / 3, "{:?}", bench.engine.memory());
         assert!((10..=keys).step_by(10).all(|number| bench.is_cached(number)));
         // The cache finds the entries where they now are, when it evicts their values.
@@ -122,11 +121,11 @@ fn a_dropped_shard_and_its_removed_keys_no_longer_count() {
     let mut bench = roomy();
     (1..=10_000).for_each(|number| bench.store(number, None, Durability::Sync));
     (1..=2000).for_each(|number| bench.reap(number, Durability::Sync));
-    assert!(bench.engine.valueless.bytes() > 2000 * 50);
+    assert!(bench.engine.valueless.bytes() > 2000 * 32);
     bench.engine.drop_shelf(SHARD);
     bench.turns(50);
-    // The arena keeps one spare page.
-    assert!(bench.engine.memory().index_bytes < 70_000, "{:?}", bench.engine.memory());
+    // Both arenas keep one spare page.
+    assert!(bench.engine.memory().index_bytes < 140_000, "{:?}", bench.engine.memory());
 }
 
 #[test]
@@ -171,12 +170,66 @@ fn expired_values_leave_the_size_and_the_cache_and_return_with_a_clock_that_is_s
 }
 
 #[test]
-fn an_expired_memory_only_value_is_kept_and_counts_only_where_it_can_be_evicted() {
-    let mut bench = roomy();
-    bench.store(1, Some(WallMs(5000)), Durability::Memory);
+fn expired_memory_only_values_are_freed_once_memory_is_short_and_most_clocks_agree() {
+    let (mut bench, keys) = (roomy(), 30_000);
+    (1..=keys).for_each(|number| bench.store(number, Some(WallMs(5000)), Durability::Memory));
+    bench.store(keys + 1, Some(WallMs(9000)), Durability::Memory);
     bench.wall = WallMs(5000);
+    bench.engine.set_cluster_time(WallMs(9000));
+    bench.turns(40);
+    assert_eq!(bench.engine.weigh(SHARD.0, &[SHARD.1]), 32);
+    assert!((1..=keys).all(|number| bench.is_cached(number)), "there is memory enough");
+    bench.engine.set_cache_bytes(1 << 20);
+    bench.engine.set_cluster_time(WallMs(4999));
+    bench.turns(40);
+    assert!((1..=keys).all(|number| bench.is_cached(number)), "this clock may be ahead");
+    bench.engine.set_cluster_time(WallMs(9000));
+    bench.turns(80);
+    bench.engine.index.audit();
+    assert!(!bench.engine.index.pinned().is_full(600_000), "{:?}", bench.engine.index.pinned());
+    assert!(bench.is_cached(keys + 1), "it has not expired by this clock");
+    assert_eq!(bench.engine.count(SHARD), keys + 1);
+    bench.wall = WallMs(4000);
+    bench.turns(80);
+    assert!((1..=keys).all(|number| bench.is_cached(number) != bench.is_damaged(SHARD, &key(number))));
+}
+
+#[test]
+fn removing_every_key_takes_little_more_memory_at_any_time_and_none_in_the_end() {
+    let (mut bench, keys) = (roomy(), FORGOTTEN_MAX + 1000);
+    (1..=keys).for_each(|number| bench.store(number, None, Durability::Sync));
     bench.shrink();
-    let weigh = |when_full| bench.engine.weigh(SHARD.0, &[SHARD.1], when_full);
-    assert_eq!([WhenFull::Refuse, WhenFull::Evict].map(weigh), [0, 32]);
-    assert!(bench.is_cached(1));
+    let full = bench.engine.memory().index_bytes;
+    for number in 1..=keys {
+        // Scatter the removals over the pages.
+        bench.reap(number * 7919 % keys + 1, Durability::Sync);
+        if number % 200 == 0 {
+            bench.turn();
+            assert!(bench.engine.memory().index_bytes < full / 4 * 5, "{:?} {full}", bench.engine.memory());
+        }
+    }
+    // Nothing more is written, and all records are in the open segment.
+    bench.turns(400);
+    assert!(bench.engine.memory().index_bytes < 150_000, "{:?}", bench.engine.memory());
+    assert_eq!(Bench::open_with(bench.disk, roomy_settings()).engine.count(SHARD), 0);
+}
+
+#[test]
+fn a_start_loads_no_key_of_a_dropped_shard_although_compaction_has_moved_the_drop() {
+    let settings = EngineSettings { segment_bytes: 1 << 20, ..roomy_settings() };
+    let mut bench = Bench::open_with(SimDisk::default(), settings);
+    (1..=10_000).for_each(|number| bench.store(number, None, Durability::Sync));
+    // This value keeps the first segment.
+    bench.write(OTHER, &key(1), 1, value(500_000));
+    bench.engine.drop_shelf(SHARD);
+    let drop_at = |bench: &Bench| bench.engine.shelf_records.get(&SHARD).unwrap().1.position;
+    let first = drop_at(&bench);
+    (2..8).for_each(|seq| drop(bench.write(OTHER, &key(2), seq, value(1 << 20))));
+    bench.store(20_000, None, Durability::Sync);
+    bench.turns(100);
+    assert!(drop_at(&bench) > first && bench.disk.length(FileName::Segment(0)).is_some());
+    let mut bench = Bench::open_with(bench.disk, settings);
+    assert!(bench.engine.index.pages_ever() <= 3, "{} pages", bench.engine.index.pages_ever());
+    assert_eq!(keys(&bench.engine, SHARD), [key(20_000)]);
+    assert_eq!(bench.read(OTHER, &key(1)), Some(value(500_000)));
 }

@@ -1,6 +1,7 @@
 //! Tests of the engine on a simulated disk, with injected bit flips.
 
 mod memory;
+mod model;
 mod purge;
 mod slices;
 

@@ -219,15 +219,20 @@ impl Engine {
     fn victim_for_forgotten(&self) -> Option<u64> {
         let (start, is_shrinking) = self.segments.oldest(self.log.watermark(), self.compaction.now)?;
         let times = if is_shrinking && !self.is_tight() { FORGOTTEN_TIMES_WHILE_SHRINKING } else { 1 };
-        self.valueless.are_too_many(self.index.size().0, times, self.settings.garbage_bytes).then_some(start)
+        self.has_too_many_forgotten(times).then_some(start)
     }
 
-    /// Seals the open segment if it is mostly garbage and the disk is nearly full. Only sealed segments can be
-    /// reclaimed.
+    fn has_too_many_forgotten(&self, times: u64) -> bool {
+        self.valueless.are_too_many(self.index.size().0, times, self.settings.garbage_bytes)
+    }
+
+    /// Seals the open segment if it is mostly garbage and the disk is nearly full, or if it is the only segment and
+    /// marks too many keys as removed. Only sealed segments can be reclaimed, and a full node may write no more.
     fn seal_garbage(&mut self) {
         let segment_bytes = self.settings.segment_bytes;
         let (live, bytes) = self.segments.of_open();
-        if self.is_tight() && live * 4 < bytes && bytes >= segment_bytes / 64 {
+        let frees_disk = self.is_tight() && live * 4 < bytes && bytes >= segment_bytes / 64;
+        if frees_disk || (self.segments.len() == 1 && self.has_too_many_forgotten(1)) {
             self.log.seal();
             self.append(&Record::Batch { watermark: self.log.watermark() }, true);
         }

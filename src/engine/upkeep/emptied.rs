@@ -1,4 +1,5 @@
-//! Finds values whose bytes this node has dropped as expired (*emptied*) too early, because its clock was ahead.
+//! Drops the bytes of expired memory-only values (*empties* them) when memory is short, and finds values that this node
+//! has emptied too early, because its clock was ahead.
 //!
 //! Compaction empties a value that expired before the [reaping horizon](super::past): dot, stamp and expiry stay, and
 //! the bytes are dropped. If this node's clock was ahead, other owners still serve the value. An emptied value
@@ -15,7 +16,7 @@ use crate::index::outline::{Kind, Outline, Stored};
 use crate::limits::SWEEP_KEYS_PER_TURN;
 use crate::shards::next_shard;
 use crate::{Engine, StoredSibling};
-use gtstore_protocol::types::{Key, Shard, WallMs};
+use gtstore_protocol::types::{Key, Now, Shard, WallMs};
 use gtstore_protocol::version::Sibling;
 
 /// The progress of the search for values that were dropped as expired too early.
@@ -23,6 +24,8 @@ use gtstore_protocol::version::Sibling;
 pub(crate) struct Emptied {
     /// An upper bound on the expiry of all values whose bytes were dropped as expired.
     last_end: WallMs,
+    /// A time that most clocks of the cluster have reached.
+    cluster_now: WallMs,
     /// Where the search resumes.
     cursor: Option<(Shard, Option<Key>)>,
 }
@@ -41,6 +44,28 @@ impl Emptied {
 }
 
 impl Engine {
+    /// Sets a time that most clocks of the cluster have reached. When memory is short, the memory-only values that have
+    /// expired by that time and by this node's clock are freed without a grace period.
+    pub fn set_cluster_time(&mut self, now: WallMs) {
+        self.emptied.cluster_now = now;
+    }
+
+    /// Does one turn's share of the sweep for expired values.
+    pub(crate) fn sweep_expired(&mut self, now: Now) {
+        let until = self.emptied.cluster_now.min(now.wall);
+        for (shard, key) in self.index.sweep_expired(now, self.log.written_position()) {
+            let Some(before) = self.outline(shard, &key) else { continue };
+            let after = before.map(|it| match it.content.is_pinned() && it.has_expired(until) {
+                true => Stored { kind: Kind::Emptied, slot: None, ..it.content },
+                false => it.content,
+            });
+            if after != before {
+                self.emptied.note(after.siblings());
+                self.index.install(shard, &key, Some(&before), &after);
+            }
+        }
+    }
+
     /// Searches the next slice of keys for values that were dropped as expired, but have not expired by the present
     /// clock.
     pub(crate) fn find_emptied(&mut self) {

@@ -146,8 +146,7 @@ impl Gauge {
     }
 
     fn weigh(&mut self, keyspace: KeyspaceId, engine: &Engine) {
-        (self.own.sectors, self.own.bytes) =
-            (self.led.len() as u32, engine.weigh(keyspace, &self.led, self.limits.when_full));
+        (self.own.sectors, self.own.bytes) = (self.led.len() as u32, engine.weigh(keyspace, &self.led));
         self.add_up();
     }
 

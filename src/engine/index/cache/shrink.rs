@@ -5,7 +5,10 @@
 
 use super::{CHUNKS_MAX, Cache, Chunk, Held, IN_ARENA, Owners, pinned_handle};
 use crate::CacheSlot;
-use crate::limits::{CACHE_CHUNKS_PER_TURN, CACHE_COPIES_PER_TURN, CACHE_DEAD_PARTS, CACHE_VALUES_PER_TURN};
+use crate::limits::{
+    CACHE_CHUNKS_PER_TURN, CACHE_COPIES_PER_TURN, CACHE_DEAD_PARTS, CACHE_VALUES_PER_TURN,
+    PINNED_KEPT_BYTES_MIN,
+};
 
 impl Cache {
     /// Sets the capacity, to at least four chunks. [`evict_slice`](Self::evict_slice) frees any excess in steps.
@@ -37,10 +40,17 @@ impl Cache {
         self.is_sparse() || (self.bytes > self.wanted_bytes && oldest().is_some_and(|it| it.newest < written))
     }
 
-    /// Whether the small values of memory-only keyspaces are worth [moving together](Self::relocate_pinned).
+    /// The free bytes among the small values of memory-only keyspaces, if they are worth
+    /// [moving together](Self::relocate_pinned), and otherwise 0.
     #[must_use]
-    pub fn is_pinned_sparse(&self) -> bool {
-        self.pinned.is_sparse()
+    pub fn sparse_pinned_bytes(&self) -> usize {
+        if self.pinned.is_sparse() { self.pinned.bytes() - self.pinned.used_bytes() } else { 0 }
+    }
+
+    /// Whether memory-only values take over half of the present capacity, which is their limit or less.
+    #[must_use]
+    pub fn is_short_of_memory(&self) -> bool {
+        self.pinned.used_bytes() + self.pinned_large_bytes > PINNED_KEPT_BYTES_MIN.max(self.wanted_bytes / 2)
     }
 
     /// Moves a small memory-only value to a lower page, if one has room, and returns its new slot.
