@@ -1,6 +1,6 @@
 """The Redis loads of `memory.sh`. Each leaves KEYS keys of 16 bytes with values of 16 bytes.
 
-    memory.py NODE_OUTPUT KEYS MIX
+    memory.py NODE_OUTPUT KEYS KEYSPACE MIX
 """
 
 import itertools
@@ -15,7 +15,8 @@ from resp import Redis
 MEMBERS = 5000
 
 redis = Redis.at(re.findall(r"Redis protocol at (.*:\d+)", Path(sys.argv[1]).read_text())[0])
-keys, mix = int(sys.argv[2]), sys.argv[3]
+keys, keyspace, mix = int(sys.argv[2]), sys.argv[3], sys.argv[4]
+redis.ask("SELECT", keyspace)
 
 
 def send(commands: Iterable[str], depth: int) -> None:

@@ -3,15 +3,18 @@
 #
 #   bench/memory.sh [--keys 300000] [--seconds 20] [-- NODE OPTIONS]
 #
-# Each mix runs on a new node. The figure is the growth of its anonymous resident memory, divided by the keys that are
-# left. It includes a few megabytes of buffers, so few keys overstate it. Deleted keys get --seconds to be reaped, and
-# the other mixes rest for a tenth of that. The script exits with 1 if a figure is above 150.
+# Each mix runs on a new node, and gives two figures for each key that is left. "Resident" is the growth of the node's
+# anonymous memory. It includes a few megabytes of buffers, so few keys overstate it. "Counted" is the node's own figure
+# for its keys and its cache. Deleted keys get --seconds to be reaped, and the other mixes rest for a tenth of that.
+#
+# The script exits with 1 if a figure is above 150. After deletes only the counted one is judged, because the allocator
+# keeps freed memory for later keys.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-keys=300000 seconds=20
+keys=300000 seconds=40
 parse_options --keys --seconds ... -- "$@"
 
 resident_kib() { awk '/^RssAnon/ { print $2 }' "/proc/${started[1]}/status"; }
@@ -22,13 +25,21 @@ native() {
     --key-prefix load:12345 --value-bytes 16 --conns "$3" --pipeline "$4" -o json >"$dir/load"
 }
 
-redis() { python3 bench/memory.py "$dir/node.out" "$keys" "$1"; }
+# redis KEYSPACE MIX
+redis() { python3 bench/memory.py "$dir/node.out" "$keys" "$@"; }
+
+counted_bytes() {
+  python3 -c 'import sys, urllib.request as http
+lines = http.build_opener(http.ProxyHandler({})).open(sys.argv[1] + "metrics").read().decode().splitlines()
+print(sum(int(it.split()[1]) for it in lines if it.startswith(("gtstore_memory_key_", "gtstore_memory_cache_"))))' \
+    "$(grep -o 'HTTP at http://[^/]*/' "$dir/node.out" | cut -d' ' -f3)"
+}
 
 # measure NAME TENTHS COMMAND...: runs a mix, and rests for TENTHS of --seconds.
 measure() {
-  local before each
+  local before resident counted
   start_manager manager --rep 1 --http off
-  start_node node --cache-bytes 1GiB "${rest[@]}"
+  start_node node --cache-bytes 1GiB --reap-after 5 "${rest[@]}"
   await_nodes 1
   "$bin/gtstore" keyspace create eventual --durability os >/dev/null
   "$bin/gtstore" keyspace create redis-0 --strong --durability os >/dev/null
@@ -37,19 +48,21 @@ measure() {
   before=$(resident_kib)
   "${@:3}"
   sleep "$(awk "BEGIN { print $seconds * $2 / 10 }")"
-  each=$((($(resident_kib) - before) * 1024 / keys))
-  printf '%-28s %5d bytes a key\n' "$1" "$each"
-  [ "$each" -le 150 ] || [ -n "${GTSTORE_BENCH_SMOKE-}" ] || code=1
+  resident=$((($(resident_kib) - before) * 1024 / keys)) counted=$(($(counted_bytes) / keys))
+  printf '%-28s %8d %8d\n' "$1" "$resident" "$counted"
+  [[ $counted -le 150 && ($resident -le 150 || $1 == *deleted) || -n ${GTSTORE_BENCH_SMOKE-} ]] || code=1
   stop_all
 }
 
 code=0
+printf '%-28s %8s %8s\n' "bytes for a key" resident counted
 measure "eventual, bulk load" 1 native eventual 1 4 128
 measure "eventual, overwrites" 1 native eventual 3 32 1
+measure "eventual, half deleted" 10 redis eventual deletes
 measure "strong, 32 in flight" 1 native strong 1 32 1
-measure "Redis, bulk load" 1 redis bulk
-measure "Redis, 32 in flight" 1 redis pipeline
-measure "Redis, overwrites" 1 redis overwrites
-measure "Redis, half deleted" 10 redis deletes
-measure "Redis, beside ZADDs" 1 redis scores
+measure "Redis, bulk load" 1 redis redis-0 bulk
+measure "Redis, 32 in flight" 1 redis redis-0 pipeline
+measure "Redis, overwrites" 1 redis redis-0 overwrites
+measure "Redis, half deleted" 10 redis redis-0 deletes
+measure "Redis, beside ZADDs" 1 redis redis-0 scores
 exit $code
