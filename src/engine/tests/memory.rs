@@ -233,3 +233,19 @@ fn a_start_loads_no_key_of_a_dropped_shard_although_compaction_has_moved_the_dro
     assert_eq!(keys(&bench.engine, SHARD), [key(20_000)]);
     assert_eq!(bench.read(OTHER, &key(1)), Some(value(500_000)));
 }
+
+#[test]
+fn compaction_on_a_stalled_and_nearly_full_disk_keeps_little_in_memory() {
+    let mut bench =
+        Bench::open_with(SimDisk::default(), EngineSettings { segment_bytes: 8 << 20, ..roomy_settings() });
+    bench.engine.log.waiting_bytes_max = 2 << 20;
+    (1..=100).for_each(|seq| drop(bench.merge(SHARD, &key(seq), seq, value(100_000))));
+    bench.turn();
+    (1..=40).for_each(|number| bench.reap(number, Durability::Sync));
+    bench.turns(2);
+    bench.engine.on_disk(DiskEvent::Free(15 << 20));
+    (0..200).for_each(|_| bench.turn_before_sync());
+    assert!((1 << 20..2 << 20).contains(&bench.engine.memory().buffer_bytes), "{:?}", bench.engine.memory());
+    bench.turns(200);
+    assert_eq!(bench.disk.length(FileName::Segment(0)), None);
+}

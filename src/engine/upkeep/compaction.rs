@@ -63,6 +63,8 @@ pub(crate) struct Compaction {
     phase: Phase,
     /// New records that the index does not point to yet, in log order.
     moves: VecDeque<Move>,
+    /// The bytes of those records.
+    moved_bytes: u64,
     look_at: Instant,
     now: Instant,
     /// The next byte range of the segment, to be read after the pause.
@@ -267,8 +269,10 @@ impl Engine {
             Pause::Syncing { end, .. } => self.log.end() >= end || self.is_tight(),
             Pause::Resting { until, end } => now >= until || self.log.end() >= end,
         };
+        // Rewritten records wait for the disk in memory, and must leave half of the log's backlog to clients.
         if is_over
             && !self.compaction.is_behind()
+            && self.compaction.moved_bytes < self.log.waiting_bytes_max / 2
             && let Some(stretch) = self.compaction.ahead.take()
         {
             self.compaction.pause = Pause::Over;
@@ -401,6 +405,7 @@ impl Engine {
         let ticket = self.log.last_record();
         self.compaction.pause =
             Pause::Syncing { ticket, since: self.compaction.now, end: self.log.end() + REST_BYTES };
+        self.compaction.moved_bytes += u64::from(to.bytes);
         self.compaction.moves.push_back(Move { ticket, shard, key, from: position, to, kinds });
     }
 
@@ -413,6 +418,7 @@ impl Engine {
                 return;
             }
             let Some(moved) = self.compaction.moves.pop_front() else { return };
+            self.compaction.moved_bytes -= u64::from(moved.to.bytes);
             let Some(before) = self.outline(moved.shard, &moved.key) else { continue };
             let after = before.map(|sibling| {
                 let kind = moved.kinds.iter().find(|entry| entry.0 == sibling.dot).map(|entry| entry.1);
