@@ -449,11 +449,8 @@ mod tests {
         let next = enacted(&table, &[Change::Replace { dead: NodeId(3), by: Some(NodeId(5)) }]).unwrap();
         for (before, after) in table.sectors.iter().zip(&next.sectors) {
             let rebuild = Slot::Moving { old: NodeId(3), new: NodeId(5), since: Epoch(2) };
-            let has = |node| before.holders(3).any(|holder| holder == NodeId(node));
-            assert!(
-                !(has(1) && after.slots.contains(&rebuild))
-                    && !after.slots.contains(&Slot::Settled(NodeId(3)))
-            );
+            assert!(!(before.holders(3).any(|holder| holder == NodeId(1)) && after.slots.contains(&rebuild)));
+            assert!(!after.slots.contains(&Slot::Settled(NodeId(3))));
         }
     }
 
