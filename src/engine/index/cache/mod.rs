@@ -19,6 +19,8 @@
 //! chunk    | owner u32 | length 15 bits, touched | value | owner ...
 //! ```
 
+#[cfg(test)]
+mod audit;
 mod shrink;
 
 use super::arena::{Arena, Handle};
