@@ -98,6 +98,11 @@ impl Engine {
         self.log.replace(file, bytes)
     }
 
+    /// A request that holds all later ones back until all earlier ones are durable. Take the turn's batch first.
+    pub fn barrier(&mut self) -> DiskRequest {
+        self.log.remove(Vec::new())
+    }
+
     /// Requests a sync of all records so far, whatever their durability. Returns the ticket to wait for.
     pub fn request_sync(&mut self) -> Ticket {
         if !self.log.is_durable(self.log.last_record(), Durability::Sync) {

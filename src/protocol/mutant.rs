@@ -411,7 +411,7 @@ mutants! {
     KeepQuorumOverResize,
     /// A change of the number of copies ends without the owners that are away.
     ResizeWithoutOwner,
-    /// A table is stored before the log is synced, so a keyspace that has become `sync` may lack earlier writes.
+    /// The table that makes a keyspace `sync` is stored before the log is synced, so earlier writes may be lost.
     TableBeforeSync,
     /// A node that has lost power and its table trusts its copy, if the manager's table says `sync` by then.
     TrustLaterDurability,

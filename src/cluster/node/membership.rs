@@ -12,11 +12,10 @@ use super::io::{Lane, Output};
 use super::pending::Event;
 use crate::limits::REPORTS_UNANSWERED_MAX;
 use bytes::Bytes;
-use gtstore_engine::FileName;
 use gtstore_protocol::limits::members::REPORT_MS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Changes, Fault, Level, Member, MemberState, Table, check_descent};
-use gtstore_protocol::types::{ClusterId, Epoch, Health, KeyspaceId, NodeId};
+use gtstore_protocol::types::{ClusterId, Epoch, Health, NodeId};
 use gtstore_protocol::wire::hello::clusters_meet;
 use gtstore_protocol::wire::manager::{Join, ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::peer::{ClusterReply, PeerRequest};
@@ -287,10 +286,7 @@ impl Node {
         let Env { base, replica, peers, .. } = &mut self.env;
         let (had_moved, is_revised) = (base.has_moved(), table.revised_at() > base.view.epoch());
         replica.engine.raise_level(table.level);
-        let ticket = replica.replace_file(FileName::Table, bytes.clone(), base);
-        if base.view.table().is_some_and(|ours| changes_durability(ours, &table)) {
-            replica.voter.await_table(ticket);
-        }
+        let ticket = replica.store_table(&table, bytes.clone(), base);
         peers.follow(&table, base.view.me(), base.now.mono, &mut base.out);
         base.renames.follow(base.view.table().map(AsRef::as_ref), &table, base.now.mono);
         base.seals.follow(base.view.table().map(AsRef::as_ref), &table, base.now.mono);
@@ -309,13 +305,6 @@ impl Node {
         }
         self.route_to_all(|| Event::TableChanged);
     }
-}
-
-/// Whether a strong keyspace has another durability in `next`.
-fn changes_durability(ours: &Table, next: &Table) -> bool {
-    next.keyspaces.range(KeyspaceId::FIRST_STRONG..).any(|(id, after)| {
-        ours.keyspaces.get(id).is_some_and(|before| before.settings.durability != after.settings.durability)
-    })
 }
 
 fn log_two_managers(epoch: Epoch) {

@@ -15,6 +15,7 @@
 //!
 //! The replica replies to peers and never asks them anything. It acknowledges a write only through the sync gate.
 
+mod durability;
 mod excluded;
 mod fences;
 mod frames;

@@ -234,14 +234,8 @@ impl Replica {
         let has_others = |&shard: &Shard| view.shared(shard).is_some_and(|shared| !shared.others.is_empty());
         let was_unsynced =
             |id| view.table().and_then(|table| table.revisions.get(&id)).is_some_and(|it| it.was_unsynced);
-        // The log is synced before a table is stored. So if the stored table says `sync`, a strong shard lacks unsynced
-        // writes only if that was found before, and has made this node a learner.
-        let is_stored = view.durable_table().is_some();
-        let is_synced = |shard: Shard| {
-            shard.0.is_strong()
-                && (is_stored || self.planted.is(Mutant::TrustLaterDurability))
-                && !self.engine.votes(shard).is_learner
-        };
+        // A strong shard that has become `sync` lacks earlier writes only if it is a learner's: see `store_table`.
+        let is_synced = |shard: Shard| shard.0.is_strong() && !self.engine.votes(shard).is_learner;
         let has_lost = |&shard: &Shard| {
             let id = shard.0;
             self.trust.has_lost(view.durability(id))

@@ -83,11 +83,9 @@ impl LogWriter {
                 // These files make claims about the log, so all earlier writes must be durable first. The manifest
                 // lists complete segments and omits obsolete ones. The identity file lists the node's restarts that
                 // this directory has caught up with. The fence file says that older hints and values are gone.
-                // The table may say that a keyspace has become `sync`, after which a power loss raises no doubt.
                 let tells_of_log = match file {
                     FileName::Manifest => !self.planted.is(Mutant::ManifestBeforeSync),
                     FileName::Fence => !self.planted.is(Mutant::FenceBeforeSync),
-                    FileName::Table => !self.planted.is(Mutant::TableBeforeSync),
                     file => *file == FileName::Identity,
                 };
                 if tells_of_log {

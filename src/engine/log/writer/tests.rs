@@ -180,7 +180,7 @@ fn a_manifest_never_lists_a_segment_that_is_not_durable() {
 }
 
 #[test]
-fn no_fence_table_or_identity_is_durable_before_the_records_that_it_vouches_for() {
+fn no_fence_or_identity_is_durable_before_the_records_that_it_vouches_for() {
     let loses_a_record = |file, planted| {
         let mut log = Log::new(1 << 20);
         log.writer = LogWriter::new(planted);
@@ -192,8 +192,6 @@ fn no_fence_table_or_identity_is_durable_before_the_records_that_it_vouches_for(
         (0..40).any(|seed| lose_power(&log, seed) != [1, 2])
     };
     assert!(!loses_a_record(FileName::Identity, Planted::NONE));
-    assert!(!loses_a_record(FileName::Table, Planted::NONE));
-    assert!(loses_a_record(FileName::Table, Planted::one(Mutant::TableBeforeSync)));
     assert!(!loses_a_record(FileName::Fence, Planted::NONE));
     assert!(loses_a_record(FileName::Fence, Planted::one(Mutant::FenceBeforeSync)));
 }

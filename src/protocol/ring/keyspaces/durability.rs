@@ -1,7 +1,7 @@
 //! The rules by which a strong keyspace's durability changes while it serves (`docs/design/strong.md`).
 //!
-//! One table makes the change. A node syncs its log before it stores a table, so a change to `sync` covers all earlier
-//! writes once every owner has stored that table.
+//! One table makes the change. A node syncs its log before it stores that table, so a change to `sync` covers all
+//! earlier writes once every owner has stored it.
 
 use super::KeyspaceError;
 use crate::ring::{Durability, Level, Table};

@@ -63,7 +63,10 @@ fn only_a_stored_table_proves_that_the_log_was_synced() {
         let mut disk = cluster.snapshot(2);
         disk.remove(FileName::Table).unwrap();
         cluster.start_from(2, disk);
+        // Only what precedes the new table survives the second power cut.
+        cluster.host(2).is_stalled = true;
         cluster.publish(&[2]);
+        cluster.cut_power(2);
         cluster.connect(&[2, 3]);
         [cluster.get(3)]
     });
@@ -90,4 +93,17 @@ fn after_the_change_to_os_a_power_cut_makes_a_learner() {
     cluster.connect(&[]);
     cluster.cut_power(2);
     assert!(cluster.is_learner(2));
+}
+
+#[test]
+fn only_a_table_that_changes_a_durability_waits_for_the_log() {
+    let mut cluster = with_unsynced_write(Planted::NONE);
+    let is_synced = |cluster: &Cluster| {
+        let engine = cluster.node(2).engine();
+        engine.durable_position() == engine.written_position()
+    };
+    cluster.change_table_at(&ALL, |_| {});
+    assert!(!is_synced(&cluster));
+    cluster.set_durability(Durability::Sync, &ALL);
+    assert!(is_synced(&cluster));
 }
