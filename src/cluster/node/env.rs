@@ -188,6 +188,11 @@ impl Env {
             && !self.is_planted(Mutant::RetryAcrossRename)
     }
 
+    /// Whether a strong keyspace may have got its durability after a write with this stamp was first sent.
+    pub fn has_other_durability_since(&self, keyspace: KeyspaceId, stamp: Stamp) -> bool {
+        self.base.renames.has_other_durability_since(keyspace, stamp, self.now(), self.cluster_now())
+    }
+
     /// Notes that a client has used a key, which keeps the key from being evicted for a while.
     #[inline]
     pub fn note_use(&mut self, shard: Shard, key: &[u8]) {

@@ -11,41 +11,65 @@ use gtstore_protocol::types::{Instant, KeyspaceId, Stamp, WallMs};
 use gtstore_values::limits::STRONG_STAMP_AHEAD_MS;
 use std::collections::BTreeMap;
 
-/// For each strong keyspace: when this node's table first showed it as new, changed or being deleted.
+/// When this node's table first showed the recent changes of strong keyspaces.
 #[derive(Debug, Default)]
-pub struct Renames(BTreeMap<KeyspaceId, Instant>);
+pub struct Renames {
+    /// The keyspaces that are new, renamed or being deleted.
+    names: BTreeMap<KeyspaceId, Instant>,
+    /// Those with another durability, by which a transaction chooses the keyspace of its record.
+    durabilities: BTreeMap<KeyspaceId, Instant>,
+}
 
 impl Renames {
     /// Follows the change from the table `before` to `table`. `before` is `None` at a start, when the table's age is
-    /// unknown. A change of durability counts like a renaming, because it can move a transaction's record. A change of
-    /// N does not.
+    /// unknown. A change of N moves no receipt or record, and does not count.
     pub fn follow(&mut self, before: Option<&Table>, table: &Table, now: Instant) {
         // No client repeats a write for longer than this.
-        self.0.retain(|_, seen| now < seen.after_ms(REQUEST_TTL_MS_MAX.into()));
+        for changes in [&mut self.names, &mut self.durabilities] {
+            changes.retain(|_, seen| now < seen.after_ms(REQUEST_TTL_MS_MAX.into()));
+        }
         let Some((&first, _)) = table.revisions.range(KeyspaceId::FIRST_STRONG..).next() else { return };
         // Ids rise, so a keyspace with a lower id than `first` has had its name since before any name was given up.
         for (&id, keyspace) in table.keyspaces.range(first..) {
             // A node that starts may have reported a deletion before, so it gives no new grace.
             let is_old = before.is_none() && keyspace.is_draining();
-            let is_same = before.and_then(|before| before.keyspaces.get(&id)).is_some_and(|was| {
-                was.name == keyspace.name && was.settings.durability == keyspace.settings.durability
+            let was = before.and_then(|before| before.keyspaces.get(&id));
+            if !is_old && was.is_none_or(|was| was.name != keyspace.name) {
+                self.names.insert(id, now);
+            }
+            // A node that was away may have missed a change and its reversal.
+            let has_changed = before.is_some_and(|before| {
+                table.is_revised_since(id, before.epoch) && table.resize.epoch > before.epoch
             });
-            if !is_same && !is_old {
-                self.0.insert(id, now);
+            if has_changed {
+                self.durabilities.insert(id, now);
             }
         }
     }
 
     /// Whether a keyspace has been marked for deletion for longer than the grace that writes in flight are given.
     pub fn is_past_grace(&self, keyspace: KeyspaceId, now: Instant) -> bool {
-        self.0.get(&keyspace).is_none_or(|seen| now >= seen.after_ms(FENCE_GRACE_MS))
+        self.names.get(&keyspace).is_none_or(|seen| now >= seen.after_ms(FENCE_GRACE_MS))
     }
 
     /// Whether a write with this stamp may be older than the keyspace's name. `time` is the cluster's at `now`.
     pub fn is_since(&self, keyspace: KeyspaceId, stamp: Stamp, now: Instant, time: WallMs) -> bool {
-        let age_ms = self.0.get(&keyspace).map(|&seen| now.micros_since(seen) / 1000);
-        age_ms.is_some_and(|age_ms| {
-            age_ms < REQUEST_TTL_MS_MAX.into() && stamp.wall().0 + age_ms <= time.0 + STRONG_STAMP_AHEAD_MS
-        })
+        self.names.get(&keyspace).is_some_and(|&seen| may_precede(stamp, seen, now, time))
     }
+
+    /// Whether a write with this stamp may be older than the keyspace's durability.
+    pub fn has_other_durability_since(
+        &self,
+        keyspace: KeyspaceId,
+        stamp: Stamp,
+        now: Instant,
+        time: WallMs,
+    ) -> bool {
+        self.durabilities.get(&keyspace).is_some_and(|&seen| may_precede(stamp, seen, now, time))
+    }
+}
+
+fn may_precede(stamp: Stamp, seen: Instant, now: Instant, time: WallMs) -> bool {
+    let age_ms = now.micros_since(seen) / 1000;
+    age_ms < REQUEST_TTL_MS_MAX.into() && stamp.wall().0 + age_ms <= time.0 + STRONG_STAMP_AHEAD_MS
 }

@@ -346,10 +346,16 @@ impl Runner {
         !self.client.may_be_applied && env.now() > self.client.last_start(phases, env)
     }
 
-    /// Whether the request is a retry whose first attempt may have its record in another keyspace, because of a rename.
+    /// Whether the request is a retry whose first attempt may have its record in another keyspace. That follows from a
+    /// rename or, if it has several keyspaces to choose from, from a change of durability.
     fn is_across_rename(&self, env: &Env) -> bool {
-        let is_renamed = |key: &Address| env.is_renamed_since(key.keyspace, self.run.stamp);
-        self.client.may_be_applied && self.plan.keys.iter().any(is_renamed)
+        let (keys, stamp) = (&self.plan.keys, self.run.stamp);
+        let has_choice = || keys.windows(2).any(|pair| pair[0].keyspace != pair[1].keyspace);
+        let has_changed = |key: &Address| {
+            env.is_renamed_since(key.keyspace, stamp)
+                || (env.has_other_durability_since(key.keyspace, stamp) && has_choice())
+        };
+        self.client.may_be_applied && keys.iter().any(has_changed)
     }
 
     fn on_blocked(&mut self, holder: TransactionId, env: &mut Env) -> Next {

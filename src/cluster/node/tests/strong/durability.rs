@@ -107,3 +107,13 @@ fn only_a_table_that_changes_a_durability_waits_for_the_log() {
     cluster.set_durability(Durability::Sync, &ALL);
     assert!(is_synced(&cluster));
 }
+
+#[test]
+fn a_write_that_is_retried_across_the_change_is_applied() {
+    let mut cluster = Cluster::new(3, 3, Durability::Os, Planted::NONE);
+    let mut add = cluster.command(Condition::Always, Action::Add(1));
+    cluster.set_durability(Durability::Sync, &ALL);
+    add.attempt = 1;
+    let id = cluster.submit(2, &add);
+    assert_eq!(cluster.answer(id), "applied");
+}
