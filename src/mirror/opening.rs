@@ -203,6 +203,13 @@ impl<'a> Ends<'a> {
         !records_losses && self.lease.record.source_id == Some(source.id.0.into())
     }
 
+    /// Whether the copy had the durability `sync` when it was opened, and has it still as far as the target says.
+    pub(crate) fn is_copy_synced(&mut self) -> bool {
+        let copy = &self.target.keyspace;
+        let is_synced = |table: Table| Keyspace::find(&table, &copy.name).is_some_and(|it| it.is_synced);
+        copy.is_synced && self.clusters.table(Side::Target).ok().is_none_or(is_synced)
+    }
+
     /// The error that ends a mirror whose copy may be better than its source. `what` says what happened to the source.
     pub(crate) fn keep_copy(&self, what: &str) -> Error {
         let Settings { source, copy, .. } = self.settings;

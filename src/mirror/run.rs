@@ -320,9 +320,10 @@ impl<'a, 'b> Turn<'a, 'b> {
             match event {
                 WatchEvent::Digest { key, digest } => self.copier.echoes.hear(key, digest, now),
                 WatchEvent::Reset => {
+                    let is_synced = self.ends.is_copy_synced();
                     let record = &mut self.ends.lease.record;
                     (record.position, record.is_copying, record.copy_position) = (None, false, None);
-                    if !self.ends.target.keyspace.is_synced {
+                    if !is_synced {
                         // The gap in the watch may mean that a power loss took keys of the copy, while the mirror's
                         // synced progress record survived. So the copy no longer counts as complete.
                         record.complete_until = None;

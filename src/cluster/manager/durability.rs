@@ -17,10 +17,23 @@ pub(super) fn promises_sync(table: &Table, id: KeyspaceId, edit: &Edit) -> bool 
         && (present.durability == Durability::Os || table.has_become_synced(id))
 }
 
+/// The epoch that every owner must have stored before a keyspace's change to `sync` is done. A repeat waits for the
+/// same epoch as the first request, or a slow disk would never catch up.
+pub(super) fn synced_from(table: &Table, id: KeyspaceId) -> Epoch {
+    let revision = table.revisions.get(&id).filter(|_| table.has_become_synced(id));
+    revision.map_or(table.epoch, |revision| revision.epoch)
+}
+
 impl Manager {
     /// Refuses a change to `sync` while an owner is away, since that owner may hold writes that are not synced.
-    pub(super) fn check_owners_can_sync(&self, now: Instant, table: &Table) -> Result<(), String> {
-        match living_owners(table).find(|&node| self.is_away(node, now)) {
+    pub(super) fn check_owners_can_sync(
+        &self,
+        now: Instant,
+        table: &Table,
+        id: KeyspaceId,
+    ) -> Result<(), String> {
+        let epoch = synced_from(table, id);
+        match living_owners(table).find(|&node| self.is_away(node, now) && !self.has_stored(node, epoch)) {
             None => Ok(()),
             Some(node) => Err(format!(
                 "node {node} is away, and a change to sync needs all nodes: start it, or see `gtstore help cluster \
@@ -29,11 +42,14 @@ impl Manager {
         }
     }
 
+    fn has_stored(&self, node: NodeId, epoch: Epoch) -> bool {
+        self.members.stored_epoch(node).is_some_and(|stored| stored >= epoch)
+    }
+
     /// An owner that has not reported that it has stored the table of `epoch`.
     pub(super) fn unsynced_owner(&self, epoch: Epoch) -> Option<NodeId> {
-        let has_stored = |node| self.members.stored_epoch(node).is_some_and(|stored| stored >= epoch);
         living_owners(&self.table)
-            .find(|&node| !has_stored(node) && !self.planted.is(Mutant::SyncedWithoutOwner))
+            .find(|&node| !self.has_stored(node, epoch) && !self.planted.is(Mutant::SyncedWithoutOwner))
     }
 }
 

@@ -3,7 +3,7 @@
 //! `ring::keyspaces` has the rules. A reply waits until the nodes have the new table, so that the client's next request
 //! finds the change on any of them.
 
-use super::durability::promises_sync;
+use super::durability::{promises_sync, synced_from};
 use super::flush::Order;
 use super::io::Output;
 use super::seals::Requester;
@@ -38,8 +38,8 @@ pub(super) struct Granted {
     keyspace: KeyspaceId,
     pub(super) epoch: Epoch,
     pub(super) until: Instant,
-    /// Whether success means that every owner has synced the keyspace's earlier writes.
-    awaits_sync: bool,
+    /// For a change to `sync`: the epoch that every owner must have stored.
+    synced_from: Option<Epoch>,
 }
 
 impl KeyspaceChange {
@@ -57,7 +57,7 @@ impl KeyspaceChange {
 
 impl Granted {
     fn new(reply_to: ReplyAddress, keyspace: KeyspaceId, epoch: Epoch, now: Instant) -> Self {
-        Self { reply_to, keyspace, epoch, until: now.after_ms(KEYSPACE_WAIT_MS), awaits_sync: false }
+        Self { reply_to, keyspace, epoch, until: now.after_ms(KEYSPACE_WAIT_MS), synced_from: None }
     }
 }
 
@@ -136,16 +136,20 @@ impl Manager {
                 KeyspaceChange::Edit(reply_to, id, edit) => {
                     awaits_sync = promises_sync(next, id, &edit);
                     let allowed = match awaits_sync {
-                        true => self.check_owners_can_sync(now.mono, next),
+                        true => self.check_owners_can_sync(now.mono, next, id),
                         false => self.check_all_up_for(now.mono, next, id, &edit),
                     };
                     (reply_to, allowed.and_then(|()| edit_logged(next, id, &edit)))
                 }
             };
             match done {
-                Ok(keyspace) => self
-                    .granted
-                    .push(Granted { awaits_sync, ..Granted::new(reply_to, keyspace, next.epoch, now.mono) }),
+                Ok(keyspace) => {
+                    let synced_from = awaits_sync.then(|| synced_from(next, keyspace));
+                    self.granted.push(Granted {
+                        synced_from,
+                        ..Granted::new(reply_to, keyspace, next.epoch, now.mono)
+                    });
+                }
                 Err(text) => replies.push(reply_to.reply(ClientReply::Error(text))),
             }
         }
@@ -155,7 +159,7 @@ impl Manager {
     pub(super) fn answer_granted(&mut self, now: Now, out: &mut Vec<Output>) {
         let (known, durable) = (self.members.lowest_epoch(now.mono), self.durable.0);
         for wait in std::mem::take(&mut self.granted) {
-            let unsynced = wait.awaits_sync.then(|| self.unsynced_owner(wait.epoch)).flatten();
+            let unsynced = wait.synced_from.and_then(|epoch| self.unsynced_owner(epoch));
             let is_known = unsynced.is_none() && known.is_none_or(|epoch| epoch >= wait.epoch);
             if wait.epoch > durable || (!is_known && now.mono < wait.until) {
                 self.granted.push(wait);

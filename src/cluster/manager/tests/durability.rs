@@ -45,6 +45,9 @@ fn a_change_to_sync_and_its_repeats_succeed_only_once_every_owner_has_stored_it(
         assert!(error.ends_with(&format!("node 3 {}", Table::SYNC_UNCONFIRMED)), "{error}");
     }
     assert_eq!(set(&mut bench, Durability::Sync, &[1, 2, 3]), None);
+    bench.die(3);
+    bench.pass(10_000);
+    assert_eq!(set(&mut bench, Durability::Sync, &[1, 2]), None, "node 3 has confirmed before it died");
 
     let mut bench = with_unsynced_keyspace(Planted::one(Mutant::SyncedWithoutOwner));
     assert_eq!(set(&mut bench, Durability::Sync, &[1, 2]), None);

@@ -36,8 +36,10 @@ pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Rep
 
 fn settings(cx: &Context<'_>) -> [(&'static str, String); 14] {
     let (options, slow, memory) = (&cx.shared.options, &cx.shared.activity.slow, Memory::of(cx));
+    let database = cx.host.table().and_then(|table| table.keyspace(cx.session.choices.database.keyspace()));
+    let durability = database.map_or(options.durability, |(_, keyspace)| keyspace.settings.durability);
     [
-        ("appendfsync", if options.durability == Durability::Sync { "always" } else { "no" }.to_owned()),
+        ("appendfsync", if durability == Durability::Sync { "always" } else { "no" }.to_owned()),
         ("appendonly", "yes".to_owned()),
         ("bind", options.bound.ip().to_string()),
         ("cluster-require-full-coverage", "no".to_owned()),
@@ -83,6 +85,7 @@ fn set(cx: &mut Context<'_>, args: &[Bytes]) -> Result<(), Reply> {
             "maxmemory" | "maxmemory-policy" => {
                 return Err(failed("use `gtstore keyspace set NAME --max-bytes SIZE --when-full evict`"));
             }
+            "appendfsync" => return Err(failed("use `gtstore keyspace set NAME --durability sync` or `os`")),
             _ => return Err(failed("can't set immutable config")),
         }
     }
