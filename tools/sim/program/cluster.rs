@@ -100,8 +100,11 @@ fn print_report(report: &Report) {
     println!("  faults {:?}", report.faults);
     println!("  {} keys reaped, {} contexts trimmed", report.reaped.0, report.reaped.1);
     println!("  {} calls: {stored} stored, {read} read, {unknown} unknown, {failed} failed", report.ops);
-    if let Some(StrongReport { n, durability, clients, keys, outcomes, .. }) = report.strong {
-        println!("  strong keyspace: n {n}, {durability:?}, {clients} clients, {keys} keys");
+    if let Some(StrongReport { n, durability, changes_durability, clients, keys, outcomes, .. }) =
+        report.strong
+    {
+        let changes = if changes_durability { " at first" } else { "" };
+        println!("  strong keyspace: n {n}, {durability:?}{changes}, {clients} clients, {keys} keys");
         print_calls("strong calls", outcomes);
     }
     if let Some(report) = &report.transactions {

@@ -354,6 +354,7 @@ impl Run {
         {
             self.step(true);
             self.split_at_resize();
+            self.strong.iter_mut().for_each(|strong| strong.switch_durability(&mut self.world));
         }
     }
 

@@ -15,7 +15,7 @@ pub(super) struct Copies<'a> {
     /// The key to look at; `None` for all keys of the shard.
     key: Option<Key>,
     shard: Shard,
-    pub(super) durability: Durability,
+    durability: Durability,
     pub(super) slots: &'a [Slot],
 }
 
@@ -32,6 +32,18 @@ impl<'a> Copies<'a> {
         let (n, durability) =
             keyspace.map_or((0, Durability::Sync), |it| (it.settings.n, it.settings.durability));
         Self { world, table, key: None, shard, durability, slots: table.slots(shard.1, n) }
+    }
+
+    /// Whether the keyspace has or ever had the durability `os`.
+    pub(super) fn was_ever_unsynced(&self) -> bool {
+        self.durability == Durability::Os || self.table.has_become_synced(self.shard.0)
+    }
+
+    /// Whether a power loss may take writes from a node that has this table on its disk.
+    pub(super) fn is_unsynced_at(&self, stored: Option<&Table>) -> bool {
+        let keyspace = stored.and_then(|table| table.keyspaces.get(&self.shard.0));
+        let is_behind = keyspace.is_none_or(|it| it.settings.durability == Durability::Os);
+        self.durability == Durability::Os || (self.was_ever_unsynced() && is_behind)
     }
 
     /// How many of the replica positions (slots) are held by one of these nodes, or are moving to one.

@@ -12,8 +12,10 @@
 use super::copies::Copies;
 use crate::process::ProcId;
 use crate::world::{Harm, World};
-use gtstore_protocol::ring::{Durability, Slot, Table};
+use gtstore_engine::{FileName, Storage};
+use gtstore_protocol::ring::{Slot, Table};
 use gtstore_protocol::types::{NodeId, SectorId, Shard};
+use gtstore_protocol::wire::decode_table;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why a strong keyspace's guarantees do not apply to a key.
@@ -59,8 +61,8 @@ enum Shards {
 struct News {
     /// Nodes that have lost all their copies.
     hit: BTreeSet<NodeId>,
-    /// Nodes that have lost their unsynced writes.
-    powerless: BTreeSet<NodeId>,
+    /// Nodes that have lost their unsynced writes, each with the table on its disk.
+    powerless: BTreeMap<NodeId, Option<Table>>,
     /// Nodes that were restored from a snapshot.
     restored: BTreeSet<NodeId>,
     /// Nodes that were restored, and that a peer has accepted without noticing.
@@ -158,7 +160,7 @@ impl Lapses {
         for (proc, harm) in std::mem::take(&mut world.seen.harms) {
             let Some(&node) = self.nodes.get(&proc) else { continue };
             match harm {
-                Harm::Unsynced => news.powerless.insert(node),
+                Harm::Unsynced => news.powerless.insert(node, stored_table(world, proc)).is_none(),
                 Harm::Dead => news.hit.insert(node),
                 Harm::Rot => self.harmed.insert(node) | self.rotten.insert(node),
                 Harm::Restored => {
@@ -173,7 +175,7 @@ impl Lapses {
             };
         }
         self.harmed.extend(&news.hit);
-        self.powerless.extend(&news.powerless);
+        self.powerless.extend(news.powerless.keys());
         let running = world.nodes().filter_map(|(proc, _)| Some((proc, world.node_id(proc)?)));
         let is_outdated =
             |&(proc, node): &(ProcId, NodeId)| self.admitted.get(&node).is_some_and(|&other| other != proc);
@@ -184,10 +186,10 @@ impl Lapses {
     /// Updates the set of nodes that have `lost` these copies, and returns why the guarantees do not apply to the
     /// copies now, if they do not.
     fn excuse(&self, copies: &Copies<'_>, news: &News, lost: &mut BTreeSet<NodeId>) -> Option<Excuse> {
-        let needs_power = copies.durability == Durability::Os;
+        let needs_power = copies.was_ever_unsynced();
         let is_lost = |node: &NodeId| {
             news.hit.contains(node)
-                || needs_power && news.powerless.contains(node)
+                || news.powerless.get(node).is_some_and(|stored| copies.is_unsynced_at(stored.as_ref()))
                 || copies.is_lost(*node, self.rotten.contains(node)).unwrap_or(lost.contains(node))
         };
         let harmed = self.harmed.iter().chain(self.powerless.iter().filter(|_| needs_power));
@@ -207,4 +209,8 @@ impl Lapses {
         let is_gained = matches!(copies.slots, [Slot::Moving { new, .. }] if self.unaware.contains(new));
         is_doubled || is_claimed || is_gained || copies.slots_of(&news.unnoticed) > 0
     }
+}
+
+fn stored_table(world: &World, proc: ProcId) -> Option<Table> {
+    decode_table(world.procs[proc.0].disk.clone().read(FileName::Table).ok()??).ok()
 }

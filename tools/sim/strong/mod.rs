@@ -8,9 +8,11 @@
 //! | `time` | when a TTL may expire |
 //! | `lapses` | when the guarantees do not apply |
 //! | `copies` | what the owners hold |
+//! | `durability` | changes between `os` and `sync` |
 //! | `recorder` | the same calls and check for a real cluster |
 
 mod copies;
+mod durability;
 mod lapses;
 mod linear;
 mod model;
@@ -27,6 +29,7 @@ use super::swarm::one_of;
 use super::workload::Outcomes;
 use super::world::{MANAGER, Outside, World};
 use copies::Copies;
+use durability::Switcher;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::client::{CallId, Outcome};
 use gtstore_protocol::ring::{Durability, Table};
@@ -51,8 +54,10 @@ const HOUR_MS: i64 = 3_600_000;
 pub struct StrongReport {
     /// Replicas of each key.
     pub n: u8,
-    /// `sync` or `os`.
+    /// `sync` or `os`, at the start.
     pub durability: Durability,
+    /// Whether an operator changes the durability during the faults.
+    pub changes_durability: bool,
     /// The number of clients that use this keyspace.
     pub clients: usize,
     /// The number of keys. Each has a history of its own.
@@ -78,6 +83,7 @@ pub(super) struct Strong {
     rng: Rng,
     clients: BTreeMap<ProcId, Client>,
     workload: Workload,
+    switcher: Option<Switcher>,
     /// Each key's calls, with the TTLs that they asked for.
     histories: Vec<Vec<(Op, Option<u64>)>>,
     timeline: Timeline,
@@ -98,10 +104,12 @@ impl Strong {
         wanted.unwrap_or(rng.once_in(ONE_IN)).then_some(())?;
         let (n, durability) = draw_settings(&mut rng, n);
         let (clients, keys) = (one_of(&mut rng, &[3, 5, 8]), one_of(&mut rng, &[2, 5, 8, 12]));
+        let switcher = Switcher::draw(seed);
         Some(Self {
             report: StrongReport {
                 n,
                 durability,
+                changes_durability: switcher.is_some(),
                 clients,
                 keys,
                 outcomes: Outcomes::default(),
@@ -109,6 +117,7 @@ impl Strong {
             },
             is_in_step: rng.once_in(2),
             workload: Workload::draw(&mut rng, keys),
+            switcher,
             rng,
             clients: BTreeMap::new(),
             histories: vec![Vec::new(); keys],
@@ -176,6 +185,11 @@ impl Strong {
         *if matches!(event, Event::Unknown(_)) { unknown } else { answered } += 1;
         self.histories[asked.key]
             .push((Op { start_us, end_us: world.now_us, event, life: Life::Endless }, asked.ttl_ms));
+    }
+
+    /// Lets the operator change the durability, in the seeds that have one. Called after every event of the faults.
+    pub(super) fn switch_durability(&mut self, world: &mut World) {
+        self.switcher.iter_mut().for_each(|switcher| switcher.act(world));
     }
 
     /// Tracks the servers' clocks and the losses of copies. Called after every event.
@@ -260,7 +274,8 @@ impl Strong {
     /// Checks a key's history up to the time at which the operator accepted the loss of its majority. A `sync` keyspace
     /// must refuse requests until then, so the loss excuses no earlier violation.
     fn check_until_accepted(&self, key: usize, world: &World) -> Result<(), String> {
-        let stops = self.report.durability == Durability::Sync && !world.began_at_old_level();
+        let is_synced = self.report.durability == Durability::Sync && !self.report.changes_durability;
+        let stops = is_synced && !world.began_at_old_level();
         let Some(lost_us) = self.lapses.first_noticeable_us(key).filter(|_| stops) else { return Ok(()) };
         let accepted = world.acceptances.first_from(lost_us);
         let lapse = accepted.map(|from_us| Lapse { from_us, until_us: u64::MAX, why: Excuse::MajorityLost });
