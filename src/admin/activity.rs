@@ -42,13 +42,18 @@ impl Gathered {
 
 /// Puts a question to all nodes, or to `only` one. The limit of a question for slow requests is set here.
 ///
-/// A question about clients, their erasures or their logins also goes to the managers, and to the nodes that seem down, since clients may still reach
-/// them. Other questions skip such nodes, because each poll would wait for them.
+/// A question about clients, their erasures or their logins also goes to the managers, and to the nodes that seem down,
+/// since clients may still reach them. Other questions skip such nodes, because each poll would wait for them.
 pub fn gather(contact: &Contact, mut ask: Ask, only: Option<NodeId>) -> Step<Gathered> {
     let cluster = contact.status.cluster_id;
     let is_about_clients = matches!(
         ask,
-        Ask::Clients | Ask::Disconnect { .. } | Ask::Erasure(_) | Ask::OpenTicket(_) | Ask::CloseTicket(_)
+        Ask::Clients
+            | Ask::Disconnect { .. }
+            | Ask::Erasure(_)
+            | Ask::OpenTicket(_)
+            | Ask::CloseTicket(_)
+            | Ask::FindTicket(_)
     );
     let listing = if is_about_clients {
         directory::list(contact)

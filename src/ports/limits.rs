@@ -177,12 +177,16 @@ pub(crate) const TICKET_LIFETIME_MS: u64 = 12 * 3_600_000;
 /// How long a login of the web console lasts without a request. An open page polls, so in effect this counts from when
 /// the last page is closed.
 pub(crate) const TICKET_IDLE_MS: u64 = 30 * 60_000;
-/// The most logins of the web console at one server. Each takes about 300 bytes. A server
-/// remembers as many logouts.
+/// The most logins of the web console at one server. Each takes about 300 bytes. A server remembers as many logouts.
 pub(crate) const TICKETS_MAX: usize = 1024;
 /// How often a login of the web console is passed to all servers while it is in use, in milliseconds. A server that has
-/// restarted lacks it for that long, and each time costs a message to every server.
+/// missed the logout learns of it then, and each time costs a message to every server.
 pub(crate) const TICKET_SHARE_MS: u64 = 5000;
+/// How long a request waits while the other servers are asked for its ticket, in milliseconds. That outlasts the
+/// timeouts for a silent manager and a silent node.
+pub(crate) const TICKET_SEARCH_MS: u64 = 4000;
+/// Most such searches that begin within [`TICKET_SEARCH_MS`]. Anybody can cause one without a login.
+pub(crate) const TICKET_SEARCHES_MAX: usize = 32;
 /// Most new passwords that wait for their hash. Logins wait behind them.
 pub(crate) const NEW_PASSWORDS_MAX: usize = 4;
 /// How long HTTP waits for its own manager's reply about access, in milliseconds. The web console waits longer.

@@ -87,6 +87,7 @@ impl Server {
             }
             Ask::Erasure(id) => Told::Erasure { report: self.service.erasure_report(id) },
             Ask::OpenTicket(ticket) => self.service.adopt_ticket(now, ticket),
+            Ask::FindTicket(id) => self.service.find_ticket(now, id),
             Ask::CloseTicket(id) => self.service.close_ticket(now, id),
             Ask::Clients => {
                 let all = self.clients_but(requester.0);

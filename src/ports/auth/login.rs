@@ -65,11 +65,11 @@ impl Authenticator {
         let digest = text.as_ref().map(Digest::of);
         let is_same =
             std::mem::replace(header, digest) == digest || self.options.planted.is(Mutant::KeepHttpLogin);
-        let is_known = is_same && session.caller.refusal().is_none();
-        *waiting = Some(asked);
+        // While a request waits, the caller is still that of the header before it.
+        let is_known = waiting.replace(asked).is_none() && is_same && session.caller.refusal().is_none();
         if is_known {
             if let Some(id) = session.ticket {
-                self.tickets.note_use(id, cx.now.mono);
+                self.use_ticket(cx.now.mono, id);
             }
             return self.go_on(cx, conn, None);
         }
@@ -78,13 +78,26 @@ impl Authenticator {
         // revives the session.
         session.is_ended &= is_same || session.ticket.is_none();
         session.ticket = login.as_ref().and_then(|login| ticket_in(login.as_ref()?));
-        let ticket = session.ticket.zip(login.as_ref().and_then(Option::as_ref));
-        let redeemed = ticket.map(|(id, text)| self.tickets.redeem(id, text, cx.now.mono));
-        match (login, redeemed) {
-            (_, Some(Redeemed::Checked(shown))) => self.settle(cx, conn, shown, None),
-            (_, Some(Redeemed::Unchecked(login))) => self.prove(cx, conn, Some(login)),
-            (Some(None), None) => self.settle(cx, conn, Shown::Refused(Refusal::WrongLogin), None),
-            (login, None) => self.prove(cx, conn, login.flatten()),
+        match (login, session.ticket) {
+            (Some(Some(text)), Some(id)) => {
+                self.use_ticket(cx.now.mono, id);
+                match self.tickets.redeem(id, &text) {
+                    Redeemed::Unknown if self.await_ticket(cx.now.mono, conn, id, text.clone()) => {}
+                    redeemed => self.take_redeemed(cx, conn, redeemed),
+                }
+            }
+            (Some(None), _) => self.settle(cx, conn, Shown::Refused(Refusal::WrongLogin), None),
+            (login, _) => self.prove(cx, conn, login.flatten()),
+        }
+    }
+
+    /// Goes on with the login that a ticket stands for. An unknown ticket counts as no login rather than a wrong one,
+    /// so that the web console can tell a restart of all servers from an expired login.
+    pub(super) fn take_redeemed(&mut self, cx: &mut Context<'_>, conn: ConnId, redeemed: Redeemed) {
+        match redeemed {
+            Redeemed::Checked(shown) => self.settle(cx, conn, shown, None),
+            Redeemed::Unchecked(login) => self.prove(cx, conn, Some(login)),
+            Redeemed::Unknown => self.settle(cx, conn, Shown::Refused(Refusal::NoLogin), None),
         }
     }
 

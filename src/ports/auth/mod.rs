@@ -14,6 +14,7 @@
 //! | `frames` | the requests of native clients |
 //! | `native` | the rights that each native request needs |
 //! | `passwords` | the queue of passwords |
+//! | `ticket_search` | the requests that wait for a ticket of another server |
 //! | `ticket_text` | a ticket's text, and the login that is encrypted with it |
 //! | `tickets` | the web console's logins, which outlast a connection |
 
@@ -24,11 +25,13 @@ pub(crate) mod native;
 mod passwords;
 #[cfg(test)]
 mod tests;
+mod ticket_search;
 mod ticket_text;
 mod tickets;
 
 pub use io::{Checker, Context, Options, Output};
 pub(crate) use ticket_text::{issue_ticket, ticket_shown_by};
+pub use tickets::Errand;
 
 use crate::limits::{ENDED_SESSION_MS, REVOKED_SHOWN_MS, SESSION_LOOK_MS};
 use ahash::AHashMap;
@@ -46,6 +49,7 @@ use passwords::Passwords;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use ticket_search::Searches;
 use tickets::Tickets;
 
 /// The sessions of a server's accepted connections.
@@ -53,6 +57,9 @@ pub struct Authenticator {
     pub(crate) options: Options,
     passwords: Passwords,
     tickets: Tickets,
+    searches: Searches,
+    /// What the gateway has yet to ask of the other servers.
+    errands: Vec<Errand>,
     gate: Gate,
     /// The name in the certificates of servers.
     member_name: String,
@@ -116,6 +123,8 @@ impl Authenticator {
             options,
             passwords: Passwords::default(),
             tickets: Tickets::default(),
+            searches: Searches::default(),
+            errands: Vec::new(),
             gate: Gate::new(options.audit),
             member_name: MEMBER_NAME.to_owned(),
             sessions: AHashMap::new(),
@@ -154,6 +163,7 @@ impl Authenticator {
             return;
         }
         self.keep_time(cx);
+        self.resume_searchers(cx);
         checked.into_iter().for_each(|(by, is_right)| self.take_checked(cx, by, is_right));
         let mut passed = Vec::with_capacity(events.len());
         for event in events.drain(..) {
@@ -230,6 +240,7 @@ impl Authenticator {
             .into_iter()
             .chain(self.first_end.map(|_| self.look_at))
             .chain(self.tickets.deadline())
+            .chain(self.searches.deadline())
             .min()
     }
 

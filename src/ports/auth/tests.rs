@@ -1,14 +1,16 @@
 //! Logins by each protocol, without sockets or threads.
 
 use super::*;
-use crate::limits::{TICKET_IDLE_MS, TICKET_LIFETIME_MS, TICKET_SHARE_MS, TICKETS_MAX};
+use crate::limits::{
+    TICKET_IDLE_MS, TICKET_LIFETIME_MS, TICKET_SEARCH_MS, TICKET_SEARCHES_MAX, TICKET_SHARE_MS, TICKETS_MAX,
+};
 use gtstore_access::{Mode, PasswordHash, Rights, Token, User};
 use gtstore_protocol::http::{Decoder, Part};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::secret::Secret;
 use gtstore_protocol::types::{ClientId, ClusterId, Incarnation, Now, RequestId};
 use gtstore_protocol::wire::Message;
-use gtstore_protocol::wire::activity::SharedTicket;
+use gtstore_protocol::wire::activity::{SharedTicket, Told};
 use gtstore_protocol::wire::client::{ClientRequest, DataRequest, Terms};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::frame::Frame;
@@ -297,19 +299,68 @@ fn a_wrong_auth_leaves_a_redis_session_as_it_was() {
 }
 
 #[test]
-fn a_ticket_in_use_is_passed_on_and_works_at_another_server_after_one_check() {
+fn a_ticket_is_passed_on_when_it_is_new_and_now_and_then_while_it_is_in_use() {
+    let mut bench = Bench::new();
+    let header = bench.ticket_of_ann();
+    for left_ms in [TICKET_LIFETIME_MS, TICKET_LIFETIME_MS - TICKET_SHARE_MS] {
+        assert!(bench.takes(&header) && bench.takes(&header));
+        assert!(matches!(bench.auth.take_errand(), Some(Errand::Share(it)) if it.left_ms == left_ms));
+        assert_eq!(bench.auth.take_errand(), None);
+        bench.pass(TICKET_SHARE_MS);
+    }
+}
+
+#[test]
+fn a_request_waits_for_a_ticket_of_another_server_and_its_login_is_checked_once() {
     let (mut first, mut second) = (Bench::new(), Bench::new());
     let header = first.ticket_of_ann();
-    assert!(!second.takes(&header));
-    first.pass(TICKET_SHARE_MS);
-    assert!(first.takes(&header) && first.takes(&header));
-    let ticket = first.auth.take_due_ticket().unwrap();
-    assert_eq!((ticket.left_ms, first.auth.take_due_ticket()), (TICKET_LIFETIME_MS - TICKET_SHARE_MS, None));
-    assert!(second.auth.adopt_ticket(second.now.mono, ticket));
-    second.screen(asked(&header));
-    second.check();
-    assert_eq!(second.user().as_deref(), Some("ann"));
+    assert!(second.screen(asked(&header)).is_empty());
+    let Some(Errand::Find(id)) = second.auth.take_errand() else { panic!() };
+    let Told::Ticket(ticket) = first.auth.find_ticket(first.now.mono, id) else { panic!() };
+    second.auth.adopt_ticket(second.now.mono, ticket);
+    assert_eq!(second.auth.deadline(), Some(second.now.mono));
+    second.pass(0);
+    assert_eq!((second.check().len(), second.user().as_deref()), (1, Some("ann")));
     assert!(!second.takes("") && second.takes(&header));
+}
+
+#[test]
+fn searches_for_unknown_tickets_are_capped_and_time_out() {
+    let mut bench = Bench::new();
+    let mut waits = |number| bench.screen(asked(&issued(number, RIGHT).1)).is_empty();
+    assert_eq!((0..100).filter(|&number| waits(number)).count(), TICKET_SEARCHES_MAX);
+    bench.pass(TICKET_SEARCH_MS);
+    assert!(bench.screen(asked(&issued(0, RIGHT).1)).is_empty());
+    bench.pass(TICKET_SEARCH_MS);
+    assert!(matches!(bench.out[..], [Output::Dismiss(CONN)]));
+}
+
+#[test]
+fn a_new_user_with_the_name_and_password_of_a_dropped_one_gets_none_of_its_tickets() {
+    let (mut bench, (ticket, header)) = (Bench::new(), issued(0, RIGHT));
+    bench.auth.adopt_ticket(bench.now.mono, SharedTicket { user: 99, ..ticket });
+    bench.screen(asked(&header));
+    bench.check();
+    assert_eq!(bench.user(), None);
+}
+
+#[test]
+fn a_server_without_tls_keeps_no_ticket() {
+    let mut auth = Authenticator::new(Options { has_tls: false, ..Bench::new().auth.options });
+    auth.adopt_ticket(Instant(0), issued(0, RIGHT).0);
+    assert_eq!(auth.deadline(), None);
+}
+
+#[test]
+fn the_connection_that_logs_out_loses_its_login_but_stays_open_for_the_response() {
+    let mut bench = Bench::new();
+    let header = bench.ticket_of_ann();
+    assert!(bench.takes(&header));
+    bench.auth.log_out(CONN);
+    bench.auth.close_ticket(bench.now.mono, issued(0, RIGHT).0.id);
+    bench.pass(0);
+    bench.pass(ENDED_SESSION_MS);
+    assert!(bench.out.is_empty() && !bench.takes("") && !bench.takes(&header));
 }
 
 #[test]
@@ -329,5 +380,6 @@ fn a_logout_holds_against_a_check_in_progress_and_a_late_message() {
     bench.auth.close_ticket(bench.now.mono, ticket.id);
     bench.check();
     assert_eq!(bench.user(), None);
-    assert!(!bench.auth.adopt_ticket(bench.now.mono, ticket) && !bench.takes(&header));
+    assert_eq!(bench.auth.adopt_ticket(bench.now.mono, ticket), Told::TicketClosed);
+    assert!(!bench.takes(&header));
 }

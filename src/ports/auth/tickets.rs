@@ -12,7 +12,7 @@ use crate::limits::{TICKET_IDLE_MS, TICKET_LIFETIME_MS, TICKET_SHARE_MS, TICKETS
 use bytes::Bytes;
 use gtstore_access::{Refusal, Shown};
 use gtstore_protocol::types::{ConnId, Instant};
-use gtstore_protocol::wire::activity::{SharedTicket, TicketId};
+use gtstore_protocol::wire::activity::{SharedTicket, TicketId, Told};
 use gtstore_protocol::wire::hello::Login;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -22,8 +22,6 @@ pub(super) struct Tickets {
     open: BTreeMap<TicketId, Ticket>,
     /// The tickets whose users have logged out, and when. A late message must not open them again.
     closed: BTreeMap<TicketId, Instant>,
-    /// The tickets that are due to be passed to the other servers.
-    due: Vec<SharedTicket>,
     /// This process's issuer number, once it has issued a ticket.
     issuer: Option<u32>,
     /// A lower bound on when the first ticket expires, or the sessions of a removed one must be ended.
@@ -46,6 +44,17 @@ pub(super) enum Redeemed {
     Checked(Shown),
     /// A login that this server has yet to check.
     Unchecked(Login),
+    /// Only another server may know it.
+    Unknown,
+}
+
+/// What the gateway is to ask of all servers.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Errand {
+    /// Take this ticket, which is new or in use.
+    Share(SharedTicket),
+    /// Send this ticket.
+    Find(TicketId),
 }
 
 impl Ticket {
@@ -55,16 +64,19 @@ impl Ticket {
         Self { login: None, sealed: Bytes::copy_from_slice(&sealed), user, expires, used: now, shared: now }
     }
 
+    fn for_others(&self, now: Instant, id: TicketId) -> SharedTicket {
+        let left_ms = self.expires.micros_since(now) / 1000;
+        SharedTicket { id, user: self.user, left_ms, sealed: self.sealed.clone() }
+    }
+
     fn ends(&self) -> Instant {
         self.expires.min(self.used.after_ms(TICKET_IDLE_MS))
     }
 }
 
 impl Tickets {
-    /// Returns the login that a ticket stands for, and marks the ticket as used. An unknown ticket of another process
-    /// counts as no login rather than a wrong one, so that the web console can tell a restart from an expired login.
-    pub(super) fn redeem(&mut self, id: TicketId, text: &Login, now: Instant) -> Redeemed {
-        self.note_use(id, now);
+    /// Returns the login that a ticket stands for.
+    pub(super) fn redeem(&self, id: TicketId, text: &Login) -> Redeemed {
         let refused = |why| Redeemed::Checked(Shown::Refused(why));
         match self.open.get(&id) {
             Some(Ticket { login: Some(login), .. }) => Redeemed::Checked(login.clone()),
@@ -74,26 +86,16 @@ impl Tickets {
             None if self.issuer == Some(id.issuer) || self.closed.contains_key(&id) => {
                 refused(Refusal::WrongLogin)
             }
-            None => refused(Refusal::NoLogin),
-        }
-    }
-
-    /// Marks a ticket as used. It is passed on now and then, which keeps it alive at the other servers, and brings it
-    /// to those that have started since.
-    pub(super) fn note_use(&mut self, id: TicketId, now: Instant) {
-        let Some(ticket) = self.open.get_mut(&id) else { return };
-        ticket.used = now;
-        if ticket.shared.after_ms(TICKET_SHARE_MS) <= now && self.due.len() < TICKETS_MAX {
-            ticket.shared = now;
-            let (user, left_ms) = (ticket.user, ticket.expires.micros_since(now) / 1000);
-            self.due.push(SharedTicket { id, user, left_ms, sealed: ticket.sealed.clone() });
+            None => Redeemed::Unknown,
         }
     }
 
     /// Records the result of checking a ticket's login, and returns the login that counts. The ticket may have ended
-    /// during the check. A refusal is not kept, because this server's access list may be behind.
+    /// during the check, or a new user may have got the name and the password. A refusal is not kept, because this
+    /// server's access list may be behind.
     pub(super) fn note_checked(&mut self, id: TicketId, login: Shown) -> Shown {
-        match (self.open.get_mut(&id), &login) {
+        let is_of = |ticket: &Ticket| !matches!(login, Shown::Password { user, .. } if user != ticket.user);
+        match (self.open.get_mut(&id).filter(|ticket| is_of(ticket)), &login) {
             (_, Shown::Nothing | Shown::Refused(_)) => login,
             (Some(ticket), Shown::Token(_) | Shown::Password { .. }) => {
                 ticket.login.get_or_insert(login).clone()
@@ -143,19 +145,48 @@ impl Authenticator {
         };
         let (id, login) = (ticket.id, Some(evidence.login.clone()));
         self.tickets.issuer = Some(id.issuer);
-        self.tickets.insert(now, id, Ticket { login, ..Ticket::new(now, ticket) });
+        self.tickets.insert(now, id, Ticket { login, ..Ticket::new(now, ticket.clone()) });
+        self.errands.push(Errand::Share(ticket));
     }
 
-    /// Registers a ticket that was just used at another server. Returns false if its user has logged out.
-    pub(crate) fn adopt_ticket(&mut self, now: Instant, ticket: SharedTicket) -> bool {
-        if self.tickets.closed.contains_key(&ticket.id) {
-            return false;
+    /// Marks a ticket as used. It is passed on now and then, which keeps it alive at the other servers.
+    pub(super) fn use_ticket(&mut self, now: Instant, id: TicketId) {
+        let Some(ticket) = self.tickets.open.get_mut(&id) else { return };
+        ticket.used = now;
+        if ticket.shared.after_ms(TICKET_SHARE_MS) <= now {
+            ticket.shared = now;
+            self.errands.push(Errand::Share(ticket.for_others(now, id)));
         }
-        match self.tickets.open.get_mut(&ticket.id) {
+    }
+
+    /// Registers a ticket that was just used at another server, unless its user has logged out.
+    pub(crate) fn adopt_ticket(&mut self, now: Instant, ticket: SharedTicket) -> Told {
+        let id = ticket.id;
+        if self.tickets.closed.contains_key(&id) {
+            return Told::TicketClosed;
+        }
+        match self.tickets.open.get_mut(&id) {
             Some(known) => (known.used, known.shared) = (now, now),
-            None => self.tickets.insert(now, ticket.id, Ticket::new(now, ticket)),
+            // Without `--tls` there are no logins, and nothing would expire the ticket.
+            None if !self.options.has_tls => {}
+            None => self.tickets.insert(now, id, Ticket::new(now, ticket)),
         }
-        true
+        self.end_search(now, id);
+        Told::Noted
+    }
+
+    /// What this server knows of a ticket that another one lacks.
+    pub(crate) fn find_ticket(&self, now: Instant, id: TicketId) -> Told {
+        match self.tickets.open.get(&id) {
+            Some(ticket) => Told::Ticket(ticket.for_others(now, id)),
+            None if self.tickets.closed.contains_key(&id) => Told::TicketClosed,
+            None => Told::Noted,
+        }
+    }
+
+    /// Logs out the connection that has asked for a logout. It stays open for the response, however long that takes.
+    pub(crate) fn log_out(&mut self, conn: ConnId) {
+        self.sessions.remove(&conn);
     }
 
     /// Ends a ticket at a logout.
@@ -168,11 +199,11 @@ impl Authenticator {
             closed.remove(&oldest);
         }
         self.tickets.remove(now, id);
+        self.end_search(now, id);
     }
 
-    /// A ticket that is due to be passed to the other servers.
-    pub(crate) fn take_due_ticket(&mut self) -> Option<SharedTicket> {
-        self.tickets.due.pop()
+    pub(crate) fn take_errand(&mut self) -> Option<Errand> {
+        self.errands.pop()
     }
 
     /// Removes expired tickets, and ends the sessions of all removed ones. Called in each turn, before any ticket is

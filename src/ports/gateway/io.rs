@@ -2,12 +2,12 @@
 
 use super::AccessOrder;
 use super::direct::{Heard, Line, Order};
+use crate::auth::Errand;
 use bytes::Bytes;
 use gtstore_access::{Caller, PasswordHash};
 use gtstore_protocol::client::{self, watcher};
 use gtstore_protocol::http::{Fault, Request, Response};
 use gtstore_protocol::types::{ConnId, Instant, RequestId};
-use gtstore_protocol::wire::activity::SharedTicket;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 use gtstore_protocol::wire::relay::{Posted, Served};
 use gtstore_protocol::wire::watch::Subject;
@@ -28,8 +28,8 @@ pub enum Input {
     },
     /// The result of the oldest pending [`AccessOrder::Hash`]; `None` if hashing has failed.
     Hashed(Option<PasswordHash>),
-    /// A login of the web console is due to be passed to the other servers.
-    Share(SharedTicket),
+    /// The authenticator needs to tell or ask all servers about a login of the web console.
+    Errand(Errand),
     /// A connection closed.
     Gone { conn: ConnId },
     /// The local node or manager has replied to an [`Output::Ask`].

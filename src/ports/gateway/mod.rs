@@ -590,7 +590,7 @@ impl Machine for Gateway {
             Input::Redis { id, served } => self.end_redis(now, id, served, out),
             Input::Drained { conn, at } => self.continue_stream(now, conn, at, out),
             Input::Forbidden { conn, why } => self.fail_stream(now, conn, ("right_missing", &why), out),
-            Input::Share(ticket) => self.go_on(now, None, admin::share_again(ticket), out),
+            Input::Errand(errand) => self.go_on(now, None, admin::run_errand(errand), out),
             Input::Hashed(hash) => self.hashed(now, hash, out),
             Input::Told { request, message } => self.told(now, request.0, message, out),
             Input::Client(input) => self.tell_client(now, input, out),

@@ -40,7 +40,7 @@ pub(super) fn ask_servers(
     then: impl FnOnce(Vec<Reply>) -> Answered + Send + 'static,
 ) -> Answered {
     Next::with_caller(move |caller| {
-        let caller = caller.filter(|_| !is_about_ticket(&broadcast.request));
+        let caller = caller.filter(|_| !is_logout(&broadcast.request));
         caller.map_or(Ok(()), |caller| access::permit_operator(caller, &broadcast.request))?;
         Ok(Next::Operate(Box::new(Round { broadcast, then: Box::new(then) })))
     })
@@ -62,9 +62,9 @@ pub(super) fn ask_gateways(
     })
 }
 
-/// Whether a request passes on the caller's own login or logout. The server does that with its own rights.
-fn is_about_ticket(request: &OperatorRequest) -> bool {
-    matches!(request, OperatorRequest::Activity(ask) if matches!(**ask, Ask::OpenTicket(_) | Ask::CloseTicket(_)))
+/// Whether a request passes on the caller's own logout. The server does that with its own rights.
+fn is_logout(request: &OperatorRequest) -> bool {
+    matches!(request, OperatorRequest::Activity(ask) if matches!(**ask, Ask::CloseTicket(_)))
 }
 
 impl Gateway {

@@ -15,7 +15,20 @@ impl Service {
 
     /// Takes over a login of the web console from another server.
     pub fn adopt_ticket(&mut self, now: Instant, ticket: SharedTicket) -> Told {
-        if self.auth.adopt_ticket(now, ticket) { Told::Noted } else { Told::TicketClosed }
+        self.auth.adopt_ticket(now, ticket)
+    }
+
+    /// Answers a server that lacks a login of the web console.
+    #[must_use]
+    pub fn find_ticket(&self, now: Instant, id: TicketId) -> Told {
+        self.auth.find_ticket(now, id)
+    }
+
+    /// Has the gateway ask the other servers what the authenticator needs of them.
+    pub(super) fn run_errands(&mut self, cx: &mut Context<'_>) {
+        while let Some(errand) = self.auth.take_errand() {
+            self.at_gateway(cx, gateway::Input::Errand(errand));
+        }
     }
 
     /// Ends a login of the web console, whose user has logged out at another server.
@@ -27,7 +40,16 @@ impl Service {
     pub(super) fn do_access_order(&mut self, cx: &mut Context<'_>, order: AccessOrder) {
         match order {
             AccessOrder::OpenTicket(conn, ticket) => self.auth.open_ticket(cx.now.mono, conn, ticket),
-            AccessOrder::CloseTicket(id) => self.auth.close_ticket(cx.now.mono, id),
+            AccessOrder::CloseTicket(conn, id) => {
+                conn.into_iter().for_each(|conn| self.auth.log_out(conn));
+                self.auth.close_ticket(cx.now.mono, id);
+            }
+            AccessOrder::EndSearch(id, found) => {
+                if let Some(ticket) = found {
+                    self.auth.adopt_ticket(cx.now.mono, ticket);
+                }
+                self.auth.end_search(cx.now.mono, id);
+            }
             AccessOrder::Hash(password, salt) => cx.out.push(Output::Hash { password, salt }),
         }
     }

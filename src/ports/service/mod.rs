@@ -203,6 +203,7 @@ impl Service {
     ) {
         (self.lag_us, self.look_at) = (lag_us, cx.now.mono.after_ms(LOOK_EVERY_MS));
         self.in_auth(cx, |auth, cx| auth.screen(cx, table, checked.iter().copied(), events));
+        self.run_errands(cx);
     }
 
     /// An accepted native connection has completed its handshake.
@@ -274,9 +275,7 @@ impl Service {
     pub fn asked(&mut self, cx: &mut Context<'_>, conn: ConnId, request: Result<Request, Fault>) {
         let caller = self.auth.caller(conn).filter(|_| !self.auth.options.planted.is(Mutant::SkipHttpRights));
         self.at_gateway(cx, gateway::Input::Asked { conn, caller, request, waited_us: self.lag_us });
-        while let Some(ticket) = self.auth.take_due_ticket() {
-            self.at_gateway(cx, gateway::Input::Share(ticket));
-        }
+        self.run_errands(cx);
     }
 
     /// Something has happened on a Redis client's connection.

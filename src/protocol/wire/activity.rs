@@ -54,6 +54,8 @@ pub enum Ask {
     OpenTicket(SharedTicket),
     /// End a login of the web console. Needs level 11.
     CloseTicket(TicketId),
+    /// A login of the web console that the asking server lacks. Needs level 11.
+    FindTicket(TicketId),
 }
 
 /// What a server keeps of the text of a ticket, which is a login of the web console.
@@ -123,6 +125,8 @@ pub enum Told {
     },
     /// The ticket's user has logged out.
     TicketClosed,
+    /// The ticket that was asked for. A server that lacks it answers [`Noted`](Self::Noted).
+    Ticket(SharedTicket),
 }
 
 /// A key or a prefix, with the name of its keyspace.
@@ -311,6 +315,7 @@ enums! {
         9 => Erasure(id),
         10 => OpenTicket(ticket),
         11 => CloseTicket(id),
+        12 => FindTicket(id),
     }
     Told, "answer about activity" {
         1 => Slow { threshold_us, requests: Rows },
@@ -323,6 +328,7 @@ enums! {
         8 => Noted,
         9 => Erasure { report: Optional<Max<ERASURE_REPORT_BYTES_MAX>> },
         10 => TicketClosed,
+        11 => Ticket(ticket),
     }
     Protocol, "protocol" { 1 => Native, 2 => Http, 3 => Redis }
     Awaited, "awaited event" { 0 => Unknown, 1 => Peer(node), 2 => LogWrite, 3 => DiskRead, 4 => Timer }

@@ -7,7 +7,6 @@ use gtstore_protocol::wire::operator::OperatorRequest;
 
 pub(super) fn requests() -> Vec<(&'static str, OperatorRequest)> {
     let name = KeyName::new("carts", b"ann");
-    let id = TicketId { issuer: 1, digest: Fingerprint([2; 32]) };
     let asks = [
         ("slow", Ask::Slow { by_duration: true, limit: 7 }),
         ("keys", Ask::Keys),
@@ -18,8 +17,9 @@ pub(super) fn requests() -> Vec<(&'static str, OperatorRequest)> {
         ("backups", Ask::Backups),
         ("mirroring", Ask::Mirroring(Mirroring { lag_ms: Some(3), ..Mirroring::default() })),
         ("erasure", Ask::Erasure(5)),
-        ("open ticket", Ask::OpenTicket(SharedTicket { id, user: 3, left_ms: 4, sealed: "sealed".into() })),
-        ("close ticket", Ask::CloseTicket(id)),
+        ("open ticket", Ask::OpenTicket(ticket())),
+        ("close ticket", Ask::CloseTicket(ticket().id)),
+        ("find ticket", Ask::FindTicket(ticket().id)),
     ];
     asks.map(|(name, ask)| (name, OperatorRequest::Activity(Box::new(ask)))).into()
 }
@@ -43,6 +43,12 @@ pub(super) fn replies() -> Vec<(&'static str, ActivityReply)> {
         ("noted", Told::Noted),
         ("erasure", Told::Erasure { report: Some("{}".into()) }),
         ("ticket closed", Told::TicketClosed),
+        ("ticket", Told::Ticket(ticket())),
     ];
     answers.map(|(name, told)| (name, ActivityReply::Told(told))).into()
+}
+
+fn ticket() -> SharedTicket {
+    let id = TicketId { issuer: 1, digest: Fingerprint([2; 32]) };
+    SharedTicket { id, user: 3, left_ms: 4, sealed: "sealed".into() }
 }

@@ -6,6 +6,7 @@ use crate::gateway::{Answered, Gateway, Next, Output, Requester};
 use crate::limits::{ACCESS_REPLY_MS, NEW_PASSWORDS_MAX};
 use gtstore_access::PasswordHash;
 use gtstore_protocol::client::{Error, ErrorKind};
+use gtstore_protocol::http::Response;
 use gtstore_protocol::secret::Secret;
 use gtstore_protocol::types::{ConnId, Instant, Now};
 use gtstore_protocol::wire::activity::{SharedTicket, TicketId};
@@ -17,8 +18,10 @@ type WithHash = Box<dyn FnOnce(PasswordHash) -> Answered + Send>;
 
 /// An action that a handler for users or logins needs, other than a plain call to a server.
 pub(in crate::gateway) enum AccessAction {
-    /// Register a ticket that stands for the request's login, and continue.
-    OpenTicket(Box<SharedTicket>, Box<Next>),
+    /// Register a ticket that stands for the request's login, and respond.
+    OpenTicket(Box<SharedTicket>, Response),
+    /// Report what the other servers know of a ticket that this one lacks.
+    EndSearch(TicketId, Option<Box<SharedTicket>>),
     /// Revoke a ticket, and continue.
     CloseTicket(TicketId, Box<Next>),
     /// Hash a new password with this salt, and continue.
@@ -32,7 +35,9 @@ pub(in crate::gateway) enum AccessAction {
 #[derive(Clone, PartialEq, Debug)]
 pub enum AccessOrder {
     OpenTicket(ConnId, SharedTicket),
-    CloseTicket(TicketId),
+    /// End a ticket. The connection is the one that has asked for that, if it is at this server.
+    CloseTicket(Option<ConnId>, TicketId),
+    EndSearch(TicketId, Option<SharedTicket>),
     /// Hash a password with a salt, outside the event loop. The results come back in the order of the requests.
     Hash(Secret, u128),
 }
@@ -89,13 +94,17 @@ impl Gateway {
     ) {
         match (action, requester) {
             (AccessAction::CloseTicket(ticket, next), requester) => {
-                out.push(Output::AccessOrder(AccessOrder::CloseTicket(ticket)));
+                let conn = requester.as_ref().map(|requester| requester.conn);
+                out.push(Output::AccessOrder(AccessOrder::CloseTicket(conn, ticket)));
                 self.go_on(now, requester, Ok(*next), out);
             }
+            (AccessAction::EndSearch(id, found), _) => {
+                out.push(Output::AccessOrder(AccessOrder::EndSearch(id, found.map(|ticket| *ticket))));
+            }
             (AccessAction::OpenTicket(..) | AccessAction::Hash(..) | AccessAction::Timed(_), None) => {}
-            (AccessAction::OpenTicket(ticket, next), Some(requester)) => {
+            (AccessAction::OpenTicket(ticket, response), Some(requester)) => {
                 out.push(Output::AccessOrder(AccessOrder::OpenTicket(requester.conn, *ticket)));
-                self.go_on(now, Some(requester), Ok(*next), out);
+                self.respond(now, requester, response, out);
             }
             (AccessAction::Hash(..), Some(requester)) if self.access.hashing.len() >= NEW_PASSWORDS_MAX => {
                 let text = "too many new passwords wait to be hashed; nothing was done: ask again";

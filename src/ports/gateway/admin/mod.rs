@@ -23,7 +23,7 @@ mod users;
 
 pub use actions::AccessOrder;
 pub(super) use actions::{AccessAction, AccessState};
-pub(super) use session::{session, share_again};
+pub(super) use session::{run_errand, session};
 
 use super::keys::respond;
 use super::params::Params;

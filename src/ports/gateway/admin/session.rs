@@ -1,10 +1,11 @@
 //! `/v1/session`: exchanges a password or token for a ticket, which a browser may store, and revokes a ticket.
 //!
-//! Both are passed to all servers before the response, since a proxy may send the next request to any of them.
+//! A proxy may send the next request to any server. So a logout is passed to all before its response. A login need not
+//! wait, since a server asks for a ticket that it lacks.
 
 use super::actions::{AccessAction, with_random};
 use super::{no_tls, refuse_other_origins};
-use crate::auth::{issue_ticket, ticket_shown_by};
+use crate::auth::{Errand, issue_ticket, ticket_shown_by};
 use crate::gateway::keys::json;
 use crate::gateway::operator::ask_gateways;
 use crate::gateway::problem::{other_method, wrong};
@@ -35,12 +36,21 @@ pub(in crate::gateway) fn session(gateway: &Gateway, request: &Request) -> Answe
     })
 }
 
-/// Passes a ticket that is in use to all servers. Ends it here if one of them knows of a logout that this one has missed.
-pub(in crate::gateway) fn share_again(ticket: SharedTicket) -> Answered {
-    let id = ticket.id;
-    ask_gateways(Ask::OpenTicket(ticket), move |replies| match replies.contains(&Ok(Told::TicketClosed)) {
-        true => Ok(Next::Access(AccessAction::CloseTicket(id, Box::new(Next::Nothing)))),
-        false => Ok(Next::Nothing),
+/// Shares a ticket with all servers, or asks them for one. If one knows of a logout, that is passed to all again.
+pub(in crate::gateway) fn run_errand(errand: Errand) -> Answered {
+    let (id, is_search, ask) = match errand {
+        Errand::Share(ticket) => (ticket.id, false, Ask::OpenTicket(ticket)),
+        Errand::Find(id) => (id, true, Ask::FindTicket(id)),
+    };
+    ask_gateways(ask, move |replies| {
+        if replies.contains(&Ok(Told::TicketClosed)) {
+            return close(id);
+        }
+        let found = replies.into_iter().find_map(|reply| {
+            let Ok(Told::Ticket(ticket)) = reply else { return None };
+            (ticket.id == id).then(|| Box::new(ticket))
+        });
+        Ok(if is_search { Next::Access(AccessAction::EndSearch(id, found)) } else { Next::Nothing })
     })
 }
 
@@ -50,8 +60,7 @@ fn open(issuer: u32, user: u128, header: Secret) -> Answered {
         let text = issued.text.expose();
         let body = json!({ "ticket": text, "lifetime_ms": TICKET_LIFETIME_MS, "idle_ms": TICKET_IDLE_MS });
         let ticket = SharedTicket { id: issued.id, user, left_ms: TICKET_LIFETIME_MS, sealed: issued.sealed };
-        let share = ask_gateways(Ask::OpenTicket(ticket.clone()), |_| Ok(Next::Respond(json(200, body))))?;
-        Ok(Next::Access(AccessAction::OpenTicket(Box::new(ticket), Box::new(share))))
+        Ok(Next::Access(AccessAction::OpenTicket(Box::new(ticket), json(200, body))))
     })
 }
 

@@ -2,6 +2,7 @@
 /// <reference path="types.d.ts" />
 
 import { address } from "../core/address.js";
+import { get, refusalOf } from "../core/api.js";
 import { nodes } from "../core/format.js";
 import { known } from "../core/poll.js";
 import { el, fill, update } from "../parts/dom.js";
@@ -27,9 +28,21 @@ const STEPS = [
 
 /** @param {Page} page */
 export function access(page) {
+  const open = PAGES[address().path.split("/")[1]];
   if (known.about?.mode === "open") unsecured(page);
-  else if (known.about?.node) elsewhere(page);
-  else framed(page, PAGES[address().path.split("/")[1]]);
+  else if (known.about?.node) atNode(page, open);
+  else framed(page, open);
+}
+
+/** A proxy in front of the nodes may send /v1/access to the managers.
+ * @param {Page} page @param {(page: Page) => void} open */
+async function atNode(page, open) {
+  let isShown = true;
+  page.until(() => (isShown = false));
+  const answer = await get("/v1/access/tokens").catch(refusalOf);
+  if (!isShown) return;
+  if (answer.code === "manager_only") elsewhere(page);
+  else framed(page, open);
 }
 
 /** @param {Page} page @param {(page: Page) => void} open */

@@ -6,8 +6,6 @@ import { announceLogout, forgetLogin, login, loginHeader } from "./login.js";
  *   timeoutMs?: number}} Options */
 
 const TIMEOUT_MS = 8000;
-/** How often a request is repeated whose ticket a server does not know. A proxy sends each repeat to another one. */
-const TICKET_REPEATS = 3;
 
 /** An error with a message for the user. `status` is 0 if there was no response. */
 export class Refusal extends Error {
@@ -42,17 +40,11 @@ export async function send(method, path, { body, headers, signal }) {
     const marked = { ...loginHeader(), ...headers, "X-GTStore-Page": "1" };
     return fetch(path, { method, body, headers: marked, signal, cache: "no-store" });
   }
-  /** Whether the server does not know the ticket. It has then done nothing.
-   * @param {Response} response */
-  const lacksTicket = (response) => response.headers.get("X-GTStore-Code") === "login_needed" && sentWith === login;
-  const [sentWith, hasTicket] = [login, Boolean(login.ticket || headers?.Authorization)];
-  let response = await attempt();
-  if (lacksTicket(response) && login.typed) {
-    sentWith.usesTyped = true;
-    return attempt();
-  }
-  for (let left = TICKET_REPEATS; hasTicket && left > 0 && lacksTicket(response); left--) response = await attempt();
-  return response;
+  const [sentWith, response] = [login, await attempt()];
+  if (response.headers.get("X-GTStore-Code") !== "login_needed" || sentWith !== login || !login.typed) return response;
+  // This process does not know the ticket, and has done nothing.
+  sentWith.usesTyped = true;
+  return attempt();
 }
 
 /** Any response, with its body.

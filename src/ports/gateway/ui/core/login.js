@@ -9,8 +9,8 @@ const STORED = "gtstore-ticket";
  * @typedef {object} Login
  * @property {string} ticket
  * @property {{header: string, endsAt: number, idleMs: number, usedAt: number}} [typed] What was typed into this page.
- * It replaces the ticket, within the same times, once a process answers that does not know that: after a restart, or
- * behind a load balancer until an upgrade from 0.2.0 is finished.
+ * It replaces the ticket, within the same times, once a process answers that does not know that: after all servers
+ * have restarted, or behind a load balancer until an upgrade from 0.2.0 is finished.
  * @property {boolean} [usesTyped]
  */
 
