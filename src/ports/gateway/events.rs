@@ -84,10 +84,11 @@ impl Events {
         })
     }
 
-    /// The events after id `since`, and the id to pass next time.
+    /// The events after id `since`, and the id to pass next time. That never falls, also if `since` is another
+    /// server's.
     fn list(&self, since: u64) -> Response {
         let news = self.log.iter().filter(|entry| entry.0 > since).map(|entry| entry.1.clone());
-        let until = self.log.back().map_or(0, |last| last.0);
+        let until = self.log.back().map_or(0, |last| last.0).max(since);
         json(200, object([("until_ms", until.into()), ("events", news.collect())]))
     }
 
@@ -207,6 +208,7 @@ mod tests {
         assert_eq!(ask(3, 2000), (3000, 1));
         assert_eq!(ask(3, 3000), (3000, 0));
         assert_eq!(ask(4, 0), (4000, 3));
+        assert_eq!(ask(4, 4500), (4500, 0));
     }
 
     #[test]

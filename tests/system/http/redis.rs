@@ -66,3 +66,23 @@ fn commands_run_with_their_conditions_on_any_server_and_after_a_restart_of_the_n
     cluster.start_node(0);
     wait_until("a new subscription", || (post(manager, "", &listen)["new"] == true).then_some(()));
 }
+
+#[test]
+fn a_listener_that_polls_each_node_in_turn_gets_each_message_once() {
+    let mut cluster = Cluster::new(2, 2);
+    let mut ports: Vec<_> = cluster.nodes.iter_mut().map(http).collect();
+    let listen = json!({ "listen": "news", "listener": "one" });
+    // Once the nodes know that both are up, the second poll finds the subscription of the first.
+    let mut tries = 0;
+    let listen = wait_until("one subscription for both nodes", || {
+        tries += 1;
+        let mut listen = listen.clone();
+        listen["listener"] = tries.to_string().into();
+        let are_new: Vec<_> = ports.iter_mut().map(|http| post(http, "", &listen)["new"].as_bool()).collect();
+        (are_new == [Some(true), Some(false)]).then_some(listen)
+    });
+    post(&mut ports[0], "", &json!({ "commands": [["PUBLISH", "news", "hello"]] }));
+    let first = wait_until("the message", || post(&mut ports[0], "", &listen)["messages"].get(0).cloned());
+    assert_eq!(first["message"], "hello");
+    assert_eq!(post(&mut ports[1], "", &listen)["messages"], json!([]));
+}

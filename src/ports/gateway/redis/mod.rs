@@ -30,10 +30,12 @@ use super::problem::no_keyspace;
 use super::{Answered, Gateway, Next, upload};
 use crate::redis::run::Database;
 use crate::redis::session;
+use bytes::Bytes;
 use gtstore_access::{Caller, Need, Refusal, Role};
 use gtstore_protocol::http::Request;
 use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
 use gtstore_protocol::types::Now;
+use gtstore_protocol::wire::client::ClusterStatus;
 use gtstore_protocol::wire::relay::Posted;
 use gtstore_values::scripts::is_lock_script;
 use gtstore_values::table::Flags;
@@ -48,28 +50,34 @@ pub(super) fn post(gateway: &Gateway, now: Now, request: &Request, mut params: P
     if keyspace.len() > KEYSPACE_NAME_BYTES_MAX {
         return Err(no_keyspace());
     }
+    if is_node && matches!(plan, Plan::Pipeline(_)) {
+        return check(now, plan, keyspace, body, None);
+    }
+    ask_status(move |_, now, mut status| {
+        // A proxy sends each poll of a listener to another node, and each would deliver every message. So all nodes
+        // use the node that a manager tries first.
+        let home = status.nodes.iter().rfind(|node| node.health.is_up()).map(|node| node.node);
+        status.nodes.retain(|node| !is_node || Some(node.node) == home);
+        let is_here = is_node && home.is_none_or(|home| home == status.observer);
+        check(now, plan, keyspace, body, (!is_here).then_some(status))
+    })
+}
+
+/// Checks, meters and audits a request, and has it run: here, or at one of the nodes of `status`.
+fn check(now: Now, plan: Plan, keyspace: String, body: Bytes, status: Option<ClusterStatus>) -> Answered {
     Next::with_caller(move |caller| {
         if let Some(caller) = caller {
             require(caller, &keyspace, &plan).map_err(|why| refused(&why))?;
             // `access::admit` has already charged one request and the body's bytes.
             let requests: usize = plan.calls().map(|call| call.keys().count().max(1)).sum();
             caller.charge(now.mono, requests.saturating_sub(1), 0);
-            if !is_node {
+            if status.is_some() {
                 audit(caller, &keyspace, &plan);
             }
         }
         let user = caller.and_then(Caller::user).map(|user| user.name.clone());
-        let checked = RedisRequest {
-            posted: Posted { user, keyspace, body },
-            only_reads: plan.only_reads(),
-            status: None,
-        };
-        match is_node {
-            true => Ok(Next::Redis(Box::new(checked))),
-            false => ask_status(move |_, _, status| {
-                Ok(Next::Redis(Box::new(RedisRequest { status: Some(status), ..checked })))
-            }),
-        }
+        let (posted, only_reads) = (Posted { user, keyspace, body }, plan.only_reads());
+        Ok(Next::Redis(Box::new(RedisRequest { posted, only_reads, status })))
     })
 }
 
@@ -89,7 +97,7 @@ fn require(caller: &Caller, keyspace: &str, plan: &Plan) -> Result<(), Refusal> 
     })
 }
 
-/// Writes the audit entries that a Redis session would write. A manager has no such session.
+/// Writes the audit entries that a Redis session would write. A relayed request has none here.
 fn audit(caller: &Caller, keyspace: &str, plan: &Plan) {
     for call in plan.calls() {
         session::audit(caller, keyspace, call);

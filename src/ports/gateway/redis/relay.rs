@@ -1,4 +1,5 @@
 //! The Redis requests over HTTP that await their responses, and the link by which a manager sends them to a node.
+//! A node uses that link only for listeners.
 //!
 //! ```text
 //! Down --a request--> Dialing --welcomed--> Up --closed, silent, or its node is down--> Down
@@ -23,7 +24,7 @@ use std::collections::BTreeMap;
 pub(in crate::gateway) struct RedisRequest {
     pub(super) posted: Posted,
     pub(super) only_reads: bool,
-    /// A manager's view of the nodes; `None` on a node.
+    /// The nodes that may run the request; `None` if it runs here.
     pub(super) status: Option<ClusterStatus>,
 }
 
@@ -51,6 +52,7 @@ struct Waiting {
     requester: Requester,
     posted: Posted,
     until: Instant,
+    is_relayed: bool,
 }
 
 impl Relay {
@@ -62,8 +64,12 @@ impl Relay {
         match self.state {
             State::Down => None,
             State::Dialing { until, .. } => Some(until),
-            State::Up { .. } => self.waiting.values().next().map(|oldest| oldest.until),
+            State::Up { .. } => self.relayed().next().map(|(_, oldest)| oldest.until),
         }
+    }
+
+    fn relayed(&self) -> impl Iterator<Item = (&u64, &Waiting)> {
+        self.waiting.iter().filter(|(_, waiting)| waiting.is_relayed)
     }
 }
 
@@ -85,12 +91,15 @@ impl Gateway {
             return self.respond(now, requester, no_room(), out);
         }
         let up = status.iter().flat_map(|status| &status.nodes).filter(|node| node.health.is_up());
-        if matches!(&self.relay.state, State::Up { addr } if !up.clone().any(|node| node.addr == *addr)) {
+        let is_relayed = status.is_some();
+        if is_relayed
+            && matches!(&self.relay.state, State::Up { addr } if !up.clone().any(|node| node.addr == *addr))
+        {
             self.lose_relay(now, "it is down", out);
         }
         self.relay.last_id += 1;
         let (id, until) = (RequestId(self.relay.last_id), now.mono.after_ms(HTTP_REDIS_MS + HTTP_RELAY_MS));
-        self.relay.waiting.insert(id.0, Waiting { requester, posted: posted.clone(), until });
+        self.relay.waiting.insert(id.0, Waiting { requester, posted: posted.clone(), until, is_relayed });
         match (&status, &self.relay.state) {
             (None, _) => out.push(Output::Redis { conn, id, posted }),
             (Some(_), State::Up { .. }) => out.push(send(id, posted)),
@@ -137,7 +146,7 @@ impl Gateway {
             Heard::Welcomed(_) => {
                 let State::Dialing { addr, .. } = &self.relay.state else { return };
                 self.relay.state = State::Up { addr: addr.clone() };
-                out.extend(self.relay.waiting.iter().map(|(&id, it)| send(RequestId(id), it.posted.clone())));
+                out.extend(self.relay.relayed().map(|(&id, it)| send(RequestId(id), it.posted.clone())));
             }
             Heard::Frame(frame) => match RelayReply::decode(frame.kind, frame.body) {
                 Ok(RelayReply::Redis(served)) => self.end_redis(now, frame.request, served, out),
@@ -173,7 +182,7 @@ impl Gateway {
         out: &mut Vec<Output>,
     ) {
         let until = now.mono.after_ms(HTTP_RELAY_MS);
-        let has_time = self.relay.waiting.values().all(|waiting| until < waiting.until);
+        let has_time = self.relay.relayed().all(|(_, waiting)| until < waiting.until);
         let Some(addr) = others.pop().filter(|_| has_time) else {
             return self.fail_redis(now, false, &format!("no node can run the commands: {why}"), out);
         };
@@ -182,7 +191,8 @@ impl Gateway {
     }
 
     fn fail_redis(&mut self, now: Now, are_sent: bool, why: &str, out: &mut Vec<Output>) {
-        for Waiting { requester, .. } in std::mem::take(&mut self.relay.waiting).into_values() {
+        let failed: Vec<_> = self.relay.waiting.extract_if(.., |_, waiting| waiting.is_relayed).collect();
+        for (_, Waiting { requester, .. }) in failed {
             let response = match are_sent && !requester.only_reads {
                 true => problem(504, "unknown_outcome", &format!("{why}; the commands may have run")),
                 false => problem(503, "unavailable", &format!("{why}; nothing was done")),
