@@ -50,7 +50,7 @@ pub fn gather(contact: &Contact, mut ask: Ask, only: Option<NodeId>) -> Step<Gat
         ask,
         Ask::Clients
             | Ask::Disconnect { .. }
-            | Ask::Erasure(_)
+            | Ask::Erasure { .. }
             | Ask::OpenTicket(_)
             | Ask::CloseTicket(_)
             | Ask::FindTicket(_)

@@ -85,7 +85,7 @@ impl Server {
                 recorder.note_mirror(now, Mirroring { origin, ..report });
                 Told::Noted
             }
-            Ask::Erasure(id) => Told::Erasure { report: self.service.erasure_report(id) },
+            Ask::Erasure { id, from } => Told::Erasure { report: self.service.erasure_report(id, from) },
             Ask::OpenTicket(ticket) => self.service.adopt_ticket(now, ticket),
             Ask::FindTicket(id) => self.service.find_ticket(now, id),
             Ask::CloseTicket(id) => self.service.close_ticket(now, id),

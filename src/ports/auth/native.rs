@@ -186,7 +186,7 @@ fn permit_activity(caller: &Caller, ask: &Ask) -> Result<(), Refusal> {
     let require = |need| caller.require("activity", &[need]);
     match ask {
         Ask::Slow { .. } | Ask::Keys | Ask::Follow { .. } => caller.permit_observing("activity"),
-        Ask::Clients | Ask::Erasure(_) => require(Need::Role(Role::Cluster)),
+        Ask::Clients | Ask::Erasure { .. } => require(Need::Role(Role::Cluster)),
         Ask::OpenTicket(_) | Ask::CloseTicket(_) | Ask::FindTicket(_) => match caller.principal() {
             Principal::Member => Ok(()),
             Principal::Stranger(_) | Principal::Anonymous | Principal::User(_) => {

@@ -9,7 +9,7 @@ use super::ask::ask_table;
 use super::keys::json;
 use super::operator::ask_gateways;
 use super::params::Params;
-use super::problem::{failed, problem, status_of, wrong};
+use super::problem::{failed, mismatch, problem, status_of, wrong};
 use super::{Answered, Gateway, Next, Output, access, body, upload};
 use crate::limits::HTTP_ERASURES_MAX;
 use bytes::Bytes;
@@ -18,6 +18,7 @@ use gtstore_admin::servers::NoReply;
 use gtstore_protocol::client::erasure::{Eraser, Step};
 use gtstore_protocol::client::{Erasure, Error, Outcome, Receipt};
 use gtstore_protocol::http::{Request, Response};
+use gtstore_protocol::limits::activity::ERASURE_REPORT_BYTES_MAX;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::text::from_base64;
 use gtstore_protocol::types::{ClientId, Instant, Key, Now};
@@ -66,7 +67,7 @@ impl Erasures {
         let id = digits.and_then(|digits| u128::from_str_radix(digits, 16).ok()).ok_or_else(unknown)?;
         match self.own_report(id) {
             Some(report) => Ok(Next::Respond(json(200, report))),
-            None => ask_gateways(Ask::Erasure(id), |replies| report_among(&replies).map(Next::Respond)),
+            None => fetch_report(id, Vec::new()),
         }
     }
 
@@ -118,9 +119,11 @@ impl Erasures {
 }
 
 impl Gateway {
-    /// The report in JSON of an erasure that this server has begun, for another server.
-    pub(crate) fn erasure_report(&self, id: u128) -> Option<Bytes> {
-        self.erasures.own_report(id).map(|report| Value::Object(report).to_string().into())
+    /// A piece of the report in JSON of an erasure that this server has begun, for another server.
+    pub(crate) fn erasure_report(&self, id: u128, from: u32) -> Option<Bytes> {
+        let report = format!("{}\n", Value::Object(self.erasures.own_report(id)?));
+        let rest = report.as_bytes().get(from as usize..)?;
+        Some(Bytes::copy_from_slice(rest.get(..ERASURE_REPORT_BYTES_MAX).unwrap_or(rest)))
     }
 
     /// Goes on with the erasures whose pauses have ended.
@@ -159,21 +162,32 @@ impl Job {
     }
 }
 
-/// The response to a poll, from the replies of all servers. A silent server may still be running the erasure.
-fn report_among(replies: &[Result<Told, NoReply>]) -> Result<Response, Response> {
-    let report = replies.iter().find_map(|reply| {
-        let Ok(Told::Erasure { report: Some(report) }) = reply else { return None };
-        serde_json::from_slice::<Map<String, Value>>(report).ok()
+/// Asks all servers for the rest of a report, of which `text` has arrived. Only a receipt, which never changes, can
+/// take several pieces.
+fn fetch_report(id: u128, mut text: Vec<u8>) -> Answered {
+    let from = u32::try_from(text.len()).map_err(|_| mismatch())?;
+    ask_gateways(Ask::Erasure { id, from }, move |replies| {
+        let piece = piece_among(&replies)?;
+        text.extend_from_slice(piece);
+        match piece.len() {
+            ERASURE_REPORT_BYTES_MAX => fetch_report(id, text),
+            _ => Ok(Next::Respond(Response::new(200, "application/json", text))),
+        }
+    })
+}
+
+/// The piece of a report among the replies of all servers. A silent server may still be running the erasure.
+fn piece_among(replies: &[Result<Told, NoReply>]) -> Result<&Bytes, Response> {
+    let piece = replies.iter().find_map(|reply| {
+        let Ok(Told::Erasure { report }) = reply else { return None };
+        report.as_ref()
     });
     let text =
         "a server that may have begun this erasure does not answer; ask again, or post the erasure again";
-    match report {
-        Some(report) => Ok(json(200, report)),
-        None if replies.iter().any(|reply| matches!(reply, Err(NoReply::Silent(_)))) => {
-            Err(problem(503, "unavailable", text))
-        }
-        None => Err(unknown()),
-    }
+    piece.ok_or_else(|| match replies.iter().any(|reply| matches!(reply, Err(NoReply::Silent(_)))) {
+        true => problem(503, "unavailable", text),
+        false => unknown(),
+    })
 }
 
 fn unknown() -> Response {
@@ -210,7 +224,8 @@ mod tests {
     fn an_erasure_of_another_server_is_unknown_only_if_all_servers_say_so() {
         let told = |report: Option<&'static str>| Ok(Told::Erasure { report: report.map(Bytes::from) });
         let silent = || Err(NoReply::Silent("connection refused".to_owned()));
-        let status = |replies: &[Result<Told, NoReply>]| report_among(replies).unwrap_or_else(|it| it).status;
+        let status =
+            |replies: &[Result<Told, NoReply>]| piece_among(replies).map_or_else(|it| it.status, |_| 200);
         assert_eq!(status(&[told(None), silent(), told(Some(r#"{"state":"running"}"#))]), 200);
         assert_eq!(status(&[told(None), silent()]), 503);
         assert_eq!(status(&[told(None), told(None)]), 404);

@@ -15,10 +15,10 @@ impl Service {
         self.gateway.as_ref().is_some_and(|gateway| gateway.awaits_servers(conn))
     }
 
-    /// The report in JSON of an erasure that this server has begun for an HTTP client.
+    /// A piece of the report in JSON of an erasure that this server has begun for an HTTP client.
     #[must_use]
-    pub fn erasure_report(&self, id: u128) -> Option<Bytes> {
-        self.gateway.as_ref()?.erasure_report(id)
+    pub fn erasure_report(&self, id: u128, from: u32) -> Option<Bytes> {
+        self.gateway.as_ref()?.erasure_report(id, from)
     }
 
     #[inline]

@@ -41,8 +41,8 @@ pub const MIRRORS_MAX: usize = 64;
 pub const MIRROR_KEPT_MS: u64 = 24 * 3_600_000;
 /// The time between a mirror's reports, in milliseconds.
 pub const MIRROR_REPORT_MS: u64 = 2000;
-/// Most bytes of an erasure's report that one server passes to another. A receipt takes about 70 bytes for each key,
-/// and 150 for each node.
+/// Most bytes of an erasure's report in one message. A receipt takes about 70 bytes for each key, so a large one
+/// travels in pieces.
 pub const ERASURE_REPORT_BYTES_MAX: usize = 1 << 20;
 /// Most bytes of a ticket's encrypted login. The longest name and password take under 1 KiB in a header.
 pub const SEALED_LOGIN_BYTES_MAX: usize = 2048;

@@ -48,8 +48,11 @@ pub enum Ask {
     Backups,
     /// A mirror process reports its own state.
     Mirroring(Mirroring),
-    /// The report of the erasure with this id, if this server has begun it for an HTTP client. Needs level 11.
-    Erasure(u128),
+    /// The report of an erasure from byte `from` on, if this server has begun it for an HTTP client. Needs level 11.
+    Erasure {
+        id: u128,
+        from: u32,
+    },
     /// Take over a login of the web console that is in use at another server. Needs level 11.
     OpenTicket(SharedTicket),
     /// End a login of the web console. Needs level 11.
@@ -119,7 +122,8 @@ pub enum Told {
         mirrors: Vec<(Mirroring, u64)>,
     },
     Noted,
-    /// An erasure's report in JSON; `None` if this server does not know the erasure.
+    /// A piece of an erasure's report in JSON, of which more follows if it has the greatest length. `None` if this
+    /// server does not know the erasure.
     Erasure {
         report: Option<Bytes>,
     },
@@ -312,7 +316,7 @@ enums! {
         6 => Writes { id, keys: List<HELD_KEYS_MAX> },
         7 => Backups,
         8 => Mirroring(report),
-        9 => Erasure(id),
+        9 => Erasure { id, from },
         10 => OpenTicket(ticket),
         11 => CloseTicket(id),
         12 => FindTicket(id),

@@ -16,7 +16,7 @@ pub(super) fn requests() -> Vec<(&'static str, OperatorRequest)> {
         ("writes", Ask::Writes { id: Default::default(), keys: vec![name] }),
         ("backups", Ask::Backups),
         ("mirroring", Ask::Mirroring(Mirroring { lag_ms: Some(3), ..Mirroring::default() })),
-        ("erasure", Ask::Erasure(5)),
+        ("erasure", Ask::Erasure { id: 5, from: 6 }),
         ("open ticket", Ask::OpenTicket(ticket())),
         ("close ticket", Ask::CloseTicket(ticket().id)),
         ("find ticket", Ask::FindTicket(ticket().id)),
