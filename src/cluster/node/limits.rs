@@ -46,6 +46,13 @@ pub(crate) const MEMORY_STAGES: [Threshold; 4] = [
     Threshold { pressure: Pressure::Scarce, used: 80, resident: 90 },
     Threshold { pressure: Pressure::Last, used: 85, resident: 95 },
 ];
+/// Of memory beyond 4 GiB, one part in this many counts toward the margins of the stages. The caps on buffers grow no
+/// further there, and a quarter of a large machine is too much to leave unused.
+pub(crate) const MEMORY_MARGIN_PART: u64 = 4;
+/// The most memory that counts as used without being counted, in percent. More is mostly what a burst has left free.
+pub(crate) const MEMORY_UNCOUNTED_PERCENT_MAX: u64 = 15;
+/// The used memory from which resident memory may begin a stage, in percent. The node has warned by then.
+pub(crate) const MEMORY_FILLED_PERCENT: u64 = 65;
 /// A stage of memory pressure ends this far below its threshold, so that it does not flip with every key.
 pub(crate) const MEMORY_HYSTERESIS_PERCENT: u64 = 5;
 /// The share of the memory budget that the cache may fill up to. It is gone well before puts are refused.

@@ -2,10 +2,15 @@
 //!
 //! Two measures count, as shares of the budget less [`MEMORY_UNSEEN_BYTES`]. *Used* memory is what the node needs
 //! besides its cache: what the engine and the connections count, and an estimate of the rest. *Resident* memory is what
-//! the kernel counts. It includes what the allocator has kept of freed memory, so it need not fall when keys are
-//! deleted. That is why it has higher thresholds, and only guards against fragmentation.
+//! the kernel counts. The allocator keeps freed memory for its next use, so resident memory may stay at its peak for
+//! ever. A node with few keys must not go on refusing puts after such a peak. So the estimate is capped, and resident
+//! memory decides only on a well filled node, or at the last stage.
 
-use crate::limits::{CACHE_PERCENT_MAX, MEMORY_HYSTERESIS_PERCENT, MEMORY_STAGES, MEMORY_UNSEEN_BYTES};
+use crate::limits::{
+    CACHE_PERCENT_MAX, MEMORY_FILLED_PERCENT, MEMORY_HYSTERESIS_PERCENT, MEMORY_MARGIN_PART, MEMORY_STAGES,
+    MEMORY_UNCOUNTED_PERCENT_MAX, MEMORY_UNSEEN_BYTES,
+};
+use gtstore_protocol::limits::BUDGET_BYTES_AMPLE;
 use gtstore_protocol::memory::{Budget, MemoryFigures, Pressure};
 use gtstore_protocol::text::human_bytes;
 
@@ -63,9 +68,13 @@ impl Gauge {
         self.uncounted = uncounted.min(now.resident.saturating_sub(now.counted()));
 
         let before = self.pressure;
+        let uses = |percent: u64, pressure: Pressure| {
+            let slack = if pressure <= before { MEMORY_HYSTERESIS_PERCENT } else { 0 };
+            self.used() >= self.share(percent - slack)
+        };
         let holds = |stage: &&Threshold| {
-            let slack = if stage.pressure <= before { MEMORY_HYSTERESIS_PERCENT } else { 0 };
-            self.used() >= self.share(stage.used - slack) || now.resident >= self.share(stage.resident)
+            let may_go_by_resident = stage.pressure == Pressure::Last || uses(MEMORY_FILLED_PERCENT, stage.pressure);
+            uses(stage.used, stage.pressure) || (may_go_by_resident && now.resident >= self.share(stage.resident))
         };
         self.pressure = MEMORY_STAGES.iter().rfind(holds).map_or(Pressure::Ample, |stage| stage.pressure);
         if before.min(Pressure::Short) != self.pressure.min(Pressure::Short) {
@@ -79,9 +88,7 @@ impl Gauge {
 
     /// The most bytes that the cache may have now.
     pub(super) fn cache_bytes_max(&self) -> u64 {
-        let [tight, ..] = MEMORY_STAGES;
-        let by_use = self.share(CACHE_PERCENT_MAX).saturating_sub(self.used());
-        by_use.min((self.last.cache + self.share(tight.resident)).saturating_sub(self.last.resident))
+        self.share(CACHE_PERCENT_MAX).saturating_sub(self.last.keys + self.last.buffers + self.uncounted)
     }
 
     pub(super) fn figures(&self) -> MemoryFigures {
@@ -97,11 +104,22 @@ impl Gauge {
     }
 
     fn used(&self) -> u64 {
-        self.last.keys + self.last.buffers + self.uncounted
+        self.last.keys + self.last.buffers + self.uncounted.min(self.margin(MEMORY_UNCOUNTED_PERCENT_MAX))
     }
 
+    /// The bytes in use that leave the margin of the other `100 - percent`.
     fn share(&self, percent: u64) -> u64 {
-        (self.budget.bytes - MEMORY_UNSEEN_BYTES.min(self.budget.bytes / 4)) / 100 * percent
+        self.usable() - self.margin(100 - percent)
+    }
+
+    /// A percentage of the budget, in which memory beyond [`BUDGET_BYTES_AMPLE`] counts only in part.
+    fn margin(&self, percent: u64) -> u64 {
+        let beyond = self.usable().saturating_sub(BUDGET_BYTES_AMPLE);
+        (self.usable() - beyond + beyond / MEMORY_MARGIN_PART) / 100 * percent
+    }
+
+    fn usable(&self) -> u64 {
+        self.budget.bytes - MEMORY_UNSEEN_BYTES.min(self.budget.bytes / 4)
     }
 
     fn log(&self) {
@@ -156,22 +174,38 @@ mod tests {
 
     #[test]
     fn deleted_keys_make_room_although_the_allocator_keeps_their_memory() {
-        follow(&[(70, 0, 75, Short, 0), (65, 0, 75, Short, 0), (64, 0, 75, Tight, 0), (10, 0, 75, Ample, 5)]);
+        follow(&[(70, 0, 75, Short, 0), (65, 0, 75, Short, 0), (64, 0, 75, Tight, 0), (10, 0, 75, Ample, 50)]);
     }
 
     #[test]
-    fn memory_that_nobody_counts_is_used_until_it_is_returned() {
-        follow(&[(10, 0, 15, Ample, 50), (10, 0, 76, Short, 0), (10, 0, 15, Ample, 50)]);
+    fn a_burst_that_stays_resident_keeps_no_put_out_of_a_node_with_few_keys() {
+        follow(&[(10, 0, 15, Ample, 50), (10, 0, 90, Ample, 0), (44, 0, 90, Ample, 0), (45, 0, 90, Tight, 0)]);
     }
 
     #[test]
-    fn freed_memory_that_is_not_used_again_stops_growth_below_the_budget() {
+    fn memory_that_nobody_counts_stops_growth_just_below_the_budget() {
+        follow(&[(10, 0, 15, Ample, 50), (10, 0, 95, Last, 0), (10, 0, 15, Ample, 50)]);
+    }
+
+    #[test]
+    fn freed_memory_that_is_not_used_again_brings_the_refusal_forward_until_keys_are_deleted() {
         follow(&[
             (50, 0, 50, Ample, 15),
-            (0, 0, 50, Ample, 30),
-            (30, 0, 80, Tight, 0),
-            (35, 0, 85, Short, 0),
+            (25, 0, 50, Ample, 40),
+            (60, 0, 85, Tight, 5),
+            (65, 0, 88, Short, 0),
+            (59, 0, 88, Tight, 6),
+            (10, 0, 88, Ample, 55),
         ]);
+    }
+
+    #[test]
+    fn a_large_node_keeps_a_smaller_share_free() {
+        for (budget_gib, keys_gib, pressure) in [(16, 13, Ample), (16, 15, Last), (256, 225, Ample), (256, 240, Short)] {
+            let mut gauge = Gauge::new(Budget { bytes: budget_gib << 30 });
+            gauge.look(Reading { keys: keys_gib << 30, resident: keys_gib << 30, ..Reading::default() });
+            assert_eq!(gauge.pressure(), pressure, "{keys_gib} of {budget_gib} GiB");
+        }
     }
 
     #[test]

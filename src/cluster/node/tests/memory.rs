@@ -18,7 +18,7 @@ fn stage_at(level: Level) -> Stage {
 }
 
 fn fill(stage: &mut Stage, percent: u64) -> Pressure {
-    stage.node.note_memory(percent * PERCENT, 0);
+    stage.node.note_memory(0, percent * PERCENT);
     stage.node.memory_pressure()
 }
 
