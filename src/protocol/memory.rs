@@ -21,7 +21,7 @@ pub enum Pressure {
     Short,
     /// The node refuses values from hints, repairs and moves, and cuts all buffers to an eighth.
     Scarce,
-    /// The node refuses all copies from peers, votes for values, and deletes of keys that it does not hold.
+    /// The node refuses repairs and moves, and every write or delete of a key that it does not hold.
     Last,
 }
 

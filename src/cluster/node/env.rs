@@ -159,12 +159,16 @@ impl Env {
             let may_be_behind = is_stale && !self.is_behind && self.base.view.defers_leading();
             (vitals.room, vitals.damaged > 0, is_behind || may_be_behind)
         };
+        let lacks_memory = match node == self.me() {
+            true => self.replica.pressure().refuses_puts(),
+            false => self.peers.heartbeat(node).lacks_memory,
+        };
         match room {
             Room::Full => Fitness::Unfit,
             Room::Enough | Room::Low if is_behind && !self.is_planted(Mutant::LeadWhileBehind) => {
                 Fitness::Behind
             }
-            Room::Enough if !is_damaged => Fitness::Sound,
+            Room::Enough if !is_damaged && !lacks_memory => Fitness::Sound,
             Room::Enough | Room::Low => Fitness::Impaired,
         }
     }

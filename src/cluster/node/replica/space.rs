@@ -14,15 +14,18 @@
 
 use super::Replica;
 use super::memory::Reading;
-use gtstore_engine::DiskEvent;
+use gtstore_engine::{DiskEvent, HashedKey};
 use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
 use gtstore_protocol::memory::{MemoryFigures, Pressure};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Dot, Room, WallMs};
 use gtstore_protocol::version::{Content, Object, ObjectRef};
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::manager::DiskSpace;
-use gtstore_protocol::wire::peer::Refusal;
+use gtstore_protocol::wire::peer::{Entry, Frame, Refusal};
+use gtstore_values::pages::PageName;
+use gtstore_values::register::is_reserved;
 
 /// Estimated bytes of one record in an index file, with a short key.
 const INDEX_RECORD_BYTES: u64 = 48;
@@ -190,8 +193,19 @@ impl Replica {
         if self.engine.is_disk_behind(durability) {
             return Err(Refusal::Overloaded);
         }
-        let is_last = self.space.is_last || self.pressure() == Pressure::Last;
-        if self.space.is_full || adds_value && is_last { Err(Refusal::Full) } else { Ok(()) }
+        if self.space.is_full || adds_value && self.space.is_last { Err(Refusal::Full) } else { Ok(()) }
+    }
+
+    /// Whether a frame would take memory for long. A change of a stored key takes none, so a pop gets its votes at every
+    /// stage. Neither do the short-lived internal keys of receipts and transactions.
+    #[cold]
+    pub(super) fn takes_memory(&self, frame: &Frame, durability: Durability) -> bool {
+        let has_value = |entry: &Entry<'_>| entry.envelope.as_ref().is_some_and(|it| !it.is_tombstone());
+        frame.entries().filter(has_value).any(|Entry { sector, key, .. }| {
+            let is_data = !is_reserved(key) || PageName::of(key).is_some();
+            let is_new = !self.engine.has(HashedKey::new((frame.keyspace, sector), key));
+            is_data && (is_new || durability == Durability::Memory || self.planted.is(Mutant::RefusePopsWithoutMemory))
+        })
     }
 
     /// Whether there is room for a coordinator's write `dot`, or for the whole object if there is no dot.

@@ -157,11 +157,14 @@ impl Replica {
                 return AGREED.into();
             }
             Motion::Accept(frame) | Motion::Hold(frame) | Motion::Adopt(frame) | Motion::Learn(frame) => {
-                let must_not_learn = matches!(motion, Motion::Learn(_)) && self.pressure() == Pressure::Last;
-                let adds_value = (must_not_learn || matches!(motion, Motion::Accept(_) | Motion::Hold(_)))
+                let adds_value = matches!(motion, Motion::Accept(_) | Motion::Hold(_))
                     && frame.entries().filter_map(|entry| entry.envelope).any(|it| !it.is_tombstone());
+                let lacks_memory = self.pressure() == Pressure::Last
+                    && !matches!(motion, Motion::Adopt(_))
+                    && self.takes_memory(frame, durability);
                 let is_meant = if frame.keyspace == keyspace { Ok(()) } else { Err(Refusal::Unreadable) };
-                is_meant.and(self.check_space_for_vote(adds_value, durability))
+                let has_memory = if lacks_memory { Err(Refusal::Full) } else { Ok(()) };
+                is_meant.and(self.check_space_for_vote(adds_value, durability)).and(has_memory)
             }
             // A merge is allowed even if the disk is behind: it writes no more than this node has agreed to hold.
             Motion::Merge(_) if self.room() != Room::Full => Ok(()),

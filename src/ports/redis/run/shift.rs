@@ -17,6 +17,7 @@ use bytes::Bytes;
 use gtstore_protocol::limits::REDIS_RETRY_MS;
 use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::Call;
+use gtstore_protocol::wire::client::Action;
 use gtstore_values::reply::Reply;
 use gtstore_values::table::Flags;
 
@@ -103,10 +104,14 @@ impl Shift {
             element.clone(),
         ])?;
         let head = Head { time: Some(cx.time()), ..Head::default() };
-        let database = &self.database;
+        let (database, mut push) = (&self.database, head.insist(&push, None));
+        // The push adds only what the pop removes, so it needs no room.
+        if let Action::Redis { grows, .. } = &mut push {
+            *grows = false;
+        }
         let batches = [
             KeyBatch { database, key: source, action: head.insist(&pop, Some(element.clone())) },
-            KeyBatch { database, key: target, action: head.insist(&push, None) },
+            KeyBatch { database, key: target, action: push },
         ];
         let commit = Ask::atomic(batches.into_iter(), cx);
         self.stage = Stage::Moving(element);

@@ -13,6 +13,7 @@ mod limits;
 mod listing;
 mod losses;
 mod majorities;
+mod memory;
 mod moves;
 mod prepared;
 mod refusals;

@@ -8,6 +8,7 @@ use crate::requests::request::{NotBegun, ReplyTo};
 use bytes::{Bytes, BytesMut};
 use gtstore_engine::{Fetched, Loaded};
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::quorum::{Quorum, select};
 use gtstore_protocol::ring::Slot;
@@ -147,6 +148,12 @@ impl Call {
         env.replica.check_space(!adds_value, checked.settings.durability)?;
         if adds_value {
             check_room(checked.place.shard(), env)?;
+        } else if env.replica.pressure() == Pressure::Last
+            && command.action == Action::Delete
+            && !env.replica.engine.has(checked.key(request.key))
+        {
+            // The delete's receipt would take memory.
+            return Err(Rejection::OutOfMemory);
         }
         call.operation = Some(Operation { id: write.op, stamp: write.stamp, command, ttl_ms: write.ttl_ms });
         call.may_be_applied = write.attempt > 0 && !call.is_read();

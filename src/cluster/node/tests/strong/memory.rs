@@ -1,0 +1,65 @@
+//! Owners that run out of memory.
+
+use super::*;
+use crate::Options;
+use crate::tests::options;
+use gtstore_protocol::memory::Budget;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::KeyResult;
+use gtstore_values::batch::Head;
+use gtstore_values::call::Call;
+
+const BUDGET: Budget = Budget { bytes: 128 << 20 };
+
+impl Cluster {
+    fn within_budget(planted: Planted) -> Self {
+        Self::with(3, 3, Durability::Sync, Options { planted, budget: BUDGET, ..options("") })
+    }
+
+    /// Has these nodes use a share of their budget, and lets their peers hear of it.
+    fn fill(&mut self, nodes: &[u32], percent: u64) {
+        nodes.iter().for_each(|&id| self.host(id).node.note_memory(0, BUDGET.bytes / 100 * percent));
+        self.pass(2000);
+    }
+
+    /// Returns "applied" or "refused".
+    fn redis(&mut self, line: &'static str) -> String {
+        let call = Call::parse(line.split(' ').map(Into::into).collect()).unwrap();
+        let write = self.command(Condition::Always, Head::default().run_all(&[call], 1));
+        let id = self.begin_of(1, b"jobs", &write);
+        self.until(|cluster| cluster.results.contains_key(&id));
+        let is_applied = matches!(KeyResult::of(&self.results[&id]), KeyResult::Redis(_));
+        if is_applied { "applied" } else { "refused" }.to_owned()
+    }
+}
+
+#[test]
+fn a_queue_is_drained_when_all_its_owners_are_at_the_last_stage() {
+    let (right, wrong) = (["refused", "applied", "applied"], ["refused", "refused", "refused"]);
+    shows(Mutant::RefusePopsWithoutMemory, right, wrong, |planted| {
+        let mut cluster = Cluster::within_budget(planted);
+        cluster.redis("RPUSH jobs a b c");
+        cluster.fill(&[1, 2, 3], 90);
+        ["RPUSH jobs d", "RPOPLPUSH jobs jobs", "LPOP jobs"].map(|line| cluster.redis(line))
+    });
+}
+
+#[test]
+fn with_most_owners_out_of_memory_puts_are_refused_until_there_is_room_again() {
+    let mut cluster = Cluster::within_budget(Planted::NONE);
+    cluster.put(1, "a");
+    cluster.fill(&[2, 3], 72);
+    assert_eq!([cluster.put(1, "b"), cluster.get(1)], ["failed", "a"]);
+    assert_eq!([cluster.act(1, Action::Delete), cluster.get(1)], ["applied", "missing"]);
+    cluster.fill(&[2, 3], 10);
+    assert_eq!([cluster.put(1, "c"), cluster.get(1)], ["applied", "c"]);
+}
+
+#[test]
+fn a_leader_without_memory_hands_over_and_takes_no_new_key_at_the_last_stage() {
+    let mut cluster = Cluster::within_budget(Planted::NONE);
+    cluster.fill(&[1], 90);
+    assert!((1..=3).all(|id| cluster.node(id).leader_of(calls::SHARD) == Some(NodeId(2))));
+    assert_eq!(cluster.put(2, "a"), "applied");
+    assert!(!cluster.stores_key(1));
+}
