@@ -51,6 +51,9 @@ pub(crate) const REDIS_INLINE_BYTES_MAX: usize = 64 << 10;
 /// The most memory for the requests of all Redis clients together. Above it, a client that already holds much of that
 /// memory is disconnected when it takes more.
 pub(crate) const REDIS_HELD_BYTES_MAX: usize = 256 << 20;
+/// At twice that cap, a client is disconnected once this many bytes of its requests wait. Thousands of clients could
+/// otherwise take the memory of a small node between them.
+pub(crate) const REDIS_SPARED_BYTES: usize = 4 << 10;
 /// Commands that a new Redis connection may have in flight.
 pub const REDIS_WINDOW_KEYS_INITIAL: usize = 16;
 /// Most commands that one Redis connection may have in flight.

@@ -7,15 +7,18 @@ use std::time::Duration;
 /// memory is shared with the cache.
 pub(crate) const HELD_RELAY_BYTES_MAX: usize = 256 << 20;
 
-/// The smallest memory budget that can be set. The program and its tables take half of it.
-pub(crate) const BUDGET_BYTES_MIN: u64 = 32 << 20;
+/// Most bytes of values that are read from the disk for one turn of the event loop.
+pub(crate) const READ_TURN_BYTES_MAX: usize = 64 << 20;
+
+/// The smallest memory budget that can be set. The program, its tables and a password's hash take half of it.
+pub(crate) const BUDGET_BYTES_MIN: u64 = 64 << 20;
 /// The pause between two readings of a node's memory is one millisecond for this many bytes of its budget. A flood of
 /// 1 GB/s then takes a sixteenth of the budget between two readings.
 pub(crate) const MEMORY_LOOK_BYTES_PER_MS: u64 = 16 << 20;
 /// The shortest and the longest pause between two readings, in milliseconds. A reading takes some 20 microseconds.
 pub(crate) const MEMORY_LOOK_MS: (u64, u64) = (4, 100);
-/// Below this memory budget, passwords are hashed one at a time, and the 19 MiB of each hash are freed after it.
-pub(crate) const HASH_KEEPING_BUDGET_BYTES_MIN: u64 = 1 << 30;
+/// Below this memory budget, passwords are hashed one at a time, in 19 MiB that are set aside at the start.
+pub(crate) const HASH_SHARING_BUDGET_BYTES: u64 = 512 << 20;
 
 /// Most bytes of log lines that wait for standard error: some 8,000 lines. Further lines are dropped and counted.
 pub(crate) const LOG_QUEUE_BYTES_MAX: usize = 1 << 20;

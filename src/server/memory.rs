@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn a_budget_is_a_size_or_a_percentage_within_the_limit() {
         for (text, mib) in
-            [("256MiB", 256), ("25%", 256), ("12.5 %", 128), ("100%", 1024), ("2Gi", 1024), ("1%", 32)]
+            [("256MiB", 256), ("25%", 256), ("12.5 %", 128), ("100%", 1024), ("2Gi", 1024), ("1%", 64)]
         {
             assert_eq!(budget_within(text, 1 << 30), Ok(mib << 20), "{text}");
         }

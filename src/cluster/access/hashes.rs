@@ -30,11 +30,12 @@ pub struct PasswordHash {
 pub struct HashMemory(Vec<Block>);
 
 impl HashMemory {
-    /// Memory that goes back to the system when it is dropped. glibc always maps blocks of over 32 MiB separately, and
-    /// only the pages that a hash touches become resident.
+    /// The memory for a hash of this many KiB. It is written to, so that it counts as the process's from now on.
     #[must_use]
-    pub fn transient() -> Self {
-        Self(Vec::with_capacity((33 << 20) / size_of::<Block>()))
+    pub fn resident(kib: u32) -> Self {
+        let mut block = Block::default();
+        block.as_mut().fill(1);
+        Self(vec![block; kib as usize])
     }
 }
 

@@ -26,6 +26,8 @@ pub struct Base {
     pub options: Options,
     /// [`PENDING_BYTES_MAX`], lowered to suit the memory budget.
     pub pending_bytes_max: usize,
+    /// The bytes of replies that a leader may still build before the next reading of the memory.
+    pub reply_room: usize,
     pub view: View,
     pub renames: Renames,
     pub seals: Seals,
@@ -57,6 +59,7 @@ impl Base {
         let (now, out, renames, disk_waits, table_checked_at, held_until) = Default::default();
         Self {
             pending_bytes_max: options.budget.cap(PENDING_BYTES_MAX),
+            reply_room: usize::MAX,
             classes: options.classes,
             events: Vec::new(),
             losses: Losses::default(),

@@ -64,7 +64,7 @@ pub use traffic::StrongCounts;
 pub use traffic::is_late;
 pub use traffic::{Interest, Note, Pick, Sampler};
 
-use crate::limits::{OWED_BYTES_MAX, TABLE_CHECK_MS};
+use crate::limits::{OWED_BYTES_MAX, REPLIES_BUDGET_PART, TABLE_CHECK_MS};
 use base::Base;
 use channels::Channels;
 use drain::Drain;
@@ -76,7 +76,7 @@ use gtstore_access::AccessList;
 use gtstore_access::copy::NodeCopy;
 use gtstore_engine::{Engine, Storage};
 use gtstore_protocol::machine::Machine;
-use gtstore_protocol::memory::{Budget, Pressure};
+use gtstore_protocol::memory::{Budget, MemoryFigures, Pressure};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{Epoch, Fence, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
@@ -175,6 +175,20 @@ impl Node {
     /// node fits its cache to it, and refuses what has no room.
     pub fn note_memory(&mut self, resident_bytes: u64, buffer_bytes: u64) {
         self.env.replica.note_memory(resident_bytes, buffer_bytes, self.env.base.options.cache_bytes as u64);
+        let room = self.budget().under(self.memory_pressure()).bytes / REPLIES_BUDGET_PART;
+        self.env.base.reply_room = usize::try_from(room).unwrap_or(usize::MAX);
+    }
+
+    /// Whether requests wait for the next [reading](Self::note_memory).
+    #[must_use]
+    pub fn awaits_reading(&self) -> bool {
+        self.env.base.reply_room == 0
+    }
+
+    /// The node's memory at the last [reading](Self::note_memory).
+    #[must_use]
+    pub fn memory_figures(&self) -> MemoryFigures {
+        self.env.replica.memory_figures()
     }
 
     /// The memory that the node may use.

@@ -55,6 +55,12 @@ pub(crate) const MEMORY_UNCOUNTED_PERCENT_MAX: u64 = 15;
 pub(crate) const MEMORY_FILLED_PERCENT: u64 = 65;
 /// A stage of memory pressure ends this far below its threshold, so that it does not flip with every key.
 pub(crate) const MEMORY_HYSTERESIS_PERCENT: u64 = 5;
+/// Between two readings of the memory, a leader builds replies of the budget divided by this number.
+pub(crate) const REPLIES_BUDGET_PART: u64 = 32;
+/// A call that holds this many bytes from the disk needs a place to go on. More than a value, so a get never does.
+pub(crate) const GATHERER_BYTES_MIN: usize = 2 << 20;
+/// There is one such place, and another for each this many bytes of the budget. A call may gather 16 MiB of pages.
+pub(crate) const GATHERER_BUDGET_BYTES: u64 = 256 << 20;
 /// The share of the memory budget that the cache may fill up to. It is gone well before puts are refused.
 pub(crate) const CACHE_PERCENT_MAX: u64 = 65;
 /// Most write ids that a node remembers, as coordinator or replica. They let it deduplicate a repeated request,

@@ -44,6 +44,7 @@ impl Net {
         let must_write = !replies.is_empty() || flow == Flow::Ends;
         found.writer.append(replies);
         replies.clear();
+        replies.release_above(self.room.kept_max);
         let queued = found.queued();
         let Phase::Redis(redis) = &mut found.phase else { return Unsent::default() };
         redis.flow = flow;

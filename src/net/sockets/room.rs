@@ -11,12 +11,13 @@
 //! cannot use up the nodes' allowance.
 //!
 //! While unread replies exceed `unread_max`, clients with unread replies are not read from, and those that read almost
-//! nothing are disconnected. Above twice as much, the client with the largest backlog is disconnected too.
+//! nothing are disconnected. Above twice as much, the client with the largest backlog is disconnected too, unless it
+//! reads and the node has memory to spare.
 
 use super::conn::{Arriving, Conn};
 use super::{Net, lookup, now_if_due};
-use crate::limits::{ARRIVING_BYTES_MAX, UNREAD_BYTES_MAX, UNREAD_BYTES_MIN, UNREAD_TIMEOUT};
-use gtstore_protocol::limits::FRAME_TIMEOUT;
+use crate::limits::{ARRIVING_BYTES_MAX, KEPT_BYTES_MAX, READERS_BYTES_MIN, READS_FOR, SENDER_SPARED_BYTES, UNREAD_BYTES_MAX, UNREAD_BYTES_MIN, UNREAD_TIMEOUT};
+use gtstore_protocol::limits::{FRAME_BYTES_FREE, FRAME_TIMEOUT};
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::ConnId;
 use std::time::{Duration, Instant};
@@ -44,6 +45,10 @@ pub(super) struct Room {
     pub(super) frame_timeout: Duration,
     pub(super) unread_max: usize,
     pub(super) unread_timeout: Duration,
+    /// Up to this many bytes of unread replies, a client that reads is not closed.
+    readers_max: usize,
+    /// The largest empty send buffer that a client's connection keeps.
+    pub(super) kept_max: usize,
 }
 
 impl Room {
@@ -61,6 +66,8 @@ impl Room {
             frame_timeout: FRAME_TIMEOUT,
             unread_max: UNREAD_BYTES_MAX / 2,
             unread_timeout: UNREAD_TIMEOUT,
+            readers_max: 0,
+            kept_max: usize::MAX,
         }
     }
 
@@ -105,11 +112,25 @@ impl Room {
 
 impl Net {
     /// Lowers the caps on buffers to suit a memory budget. The next flush closes the clients that are over them.
-    pub fn set_budget(&mut self, budget: Budget) {
+    /// `free_bytes` is what the buffers could take before the node would refuse puts.
+    pub fn set_budget(&mut self, budget: Budget, free_bytes: usize) {
+        self.room.readers_max = (free_bytes / 2).clamp(READERS_BYTES_MIN, UNREAD_BYTES_MAX);
+        // A Redis connection has a second buffer in its session.
+        self.room.kept_max = budget.cap(KEPT_BYTES_MAX) / (2 * self.conns.len()).max(1);
         if std::mem::replace(&mut self.room.budget, budget) != budget {
             self.room.arriving_max = budget.cap(ARRIVING_BYTES_MAX);
             self.room.unread_max = budget.cap(UNREAD_BYTES_MAX) / 2;
             self.room.has_grown = true;
+        }
+    }
+
+    /// Closes the clients that have sent a part of a request, if those parts together are over the cap. Frames up to
+    /// 64 KiB need no reservation, and thousands of them could take the last memory of a small node.
+    pub fn end_slow_senders(&mut self) {
+        let is_sending = |conn: &Conn| conn.serves_client() && conn.arriving.is_none() && conn.begun() > SENDER_SPARED_BYTES;
+        let senders = self.open_conns().filter(|(_, conn)| is_sending(conn));
+        if senders.map(|(_, conn)| conn.begun().min(FRAME_BYTES_FREE)).sum::<usize>() > self.room.arriving_max {
+            self.end_all(&"the node is out of memory, and its request has not arrived whole", is_sending);
         }
     }
 
@@ -161,9 +182,10 @@ impl Net {
         );
     }
 
-    /// Recounts a client's unread replies after a write of `written` bytes.
+    /// Recounts a client's unread replies after a write of `written` bytes, and frees a buffer that it may not keep.
     pub(super) fn weigh_unread(&mut self, conn: ConnId, written: usize) {
         let Some(found) = lookup(&mut self.conns, conn).filter(|found| found.serves_client()) else { return };
+        found.writer.release_above(self.room.kept_max);
         let queued = found.queued();
         if found.unread == 0 || written >= found.unread_due.1 {
             found.unread_due = (Instant::now() + self.room.unread_timeout, UNREAD_BYTES_MIN);
@@ -186,14 +208,20 @@ impl Net {
     /// While unread replies exceed the cap, closes stalled clients, largest backlog first.
     pub(super) fn make_room(&mut self) {
         let Some((due, now)) = self.room.unread_due().map(|due| (due, Instant::now())) else { return };
-        let is_full = self.room.unread > 2 * self.room.unread_max;
-        if now < due && !is_full {
+        let (full_bytes, timeout) = (2 * self.room.unread_max, self.room.unread_timeout);
+        let bytes_max = full_bytes.max(self.room.readers_max);
+        if now < due && self.room.unread <= bytes_max {
             return;
         }
         self.room.unread_sweep_at = now + SWEEP_EVERY.min(self.room.unread_timeout);
         while self.room.unread > self.room.unread_max {
-            let is_full = self.room.unread > 2 * self.room.unread_max;
-            let may_end = |conn: &Conn| conn.unread > 0 && (is_full || conn.unread_due.0 <= now);
+            // The longer the backlog, the less time a client has to read on.
+            let patience = match self.room.unread {
+                unread if unread > bytes_max => Duration::ZERO,
+                unread if unread > full_bytes => READS_FOR.min(timeout),
+                _ => timeout,
+            };
+            let may_end = |conn: &Conn| conn.unread > 0 && conn.unread_due.0 + patience <= now + timeout;
             let found = self.open_conns().filter(|(_, conn)| may_end(conn));
             let Some(conn) = found.max_by_key(|(_, conn)| conn.unread).map(|(conn, _)| conn) else { return };
             self.end(conn, &"unread replies fill the memory for replies");

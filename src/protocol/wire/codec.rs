@@ -188,6 +188,14 @@ impl Writer {
         self.shared_bytes = 0;
     }
 
+    /// Frees the buffer if it is empty, and larger than `bytes_max`.
+    #[inline]
+    pub fn release_above(&mut self, bytes_max: usize) {
+        if self.plain.capacity() > bytes_max && self.is_empty() {
+            self.plain = Vec::new();
+        }
+    }
+
     /// The current write position. Pass it to [`patch`](Self::patch) later, to fill in a header once its contents are
     /// known.
     #[inline]

@@ -1,7 +1,7 @@
 //! The threads that compute the slow hashes of passwords. The login code decides which thread checks which password.
 
 use crate::limits::{
-    GUESSES_NICE, HASH_KEEPING_BUDGET_BYTES_MIN, WRONG_PASSWORD_REST_MS_MAX, WRONG_PASSWORD_REST_TIMES,
+    GUESSES_NICE, HASH_SHARING_BUDGET_BYTES, WRONG_PASSWORD_REST_MS_MAX, WRONG_PASSWORD_REST_TIMES,
 };
 use gtstore_access::{HashMemory, PasswordHash};
 use gtstore_ports::auth::Checker;
@@ -10,32 +10,26 @@ use gtstore_protocol::memory::Budget;
 use gtstore_protocol::secret::Secret;
 use mio::Waker;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The event loop's handles to the threads, one for each [`Checker`]. Dropping this ends the threads.
 pub(crate) struct Checkers {
     threads: [Thread; Checker::ALL.len()],
-    thrift: Arc<Thrift>,
+    shared: Arc<Shared>,
 }
 
-/// Lets the threads of a node with little memory hash one at a time, and free the memory after each hash.
+/// The memory in which both threads hash, if the node has too little for two hashes.
 #[derive(Default)]
-struct Thrift {
-    is_on: AtomicBool,
-    turn: Mutex<()>,
-}
+struct Shared(OnceLock<Mutex<HashMemory>>);
 
-impl Thrift {
-    fn run<T>(&self, kept: &mut HashMemory, hash: impl FnOnce(&mut HashMemory) -> T) -> T {
-        if !self.is_on.load(Ordering::Relaxed) {
-            return hash(kept);
+impl Shared {
+    fn run<T>(&self, own: &mut HashMemory, hash: impl FnOnce(&mut HashMemory) -> T) -> T {
+        match self.0.get() {
+            Some(memory) => hash(&mut memory.lock().unwrap_or_else(PoisonError::into_inner)),
+            None => hash(own),
         }
-        let _turn = self.turn.lock();
-        let mut memory = HashMemory::transient();
-        hash(&mut memory)
     }
 }
 
@@ -54,14 +48,17 @@ enum Job {
 impl Checkers {
     /// Starts the threads, which wake the loop after each check.
     pub(crate) fn start(waker: &Arc<Waker>) -> io::Result<Self> {
-        let thrift = Arc::<Thrift>::default();
+        let shared = Arc::<Shared>::default();
         let [usual, guesses] =
-            Checker::ALL.map(|checker| Thread::start(Arc::clone(waker), checker, Arc::clone(&thrift)));
-        Ok(Self { threads: [usual?, guesses?], thrift })
+            Checker::ALL.map(|checker| Thread::start(Arc::clone(waker), checker, Arc::clone(&shared)));
+        Ok(Self { threads: [usual?, guesses?], shared })
     }
 
+    /// Sets the memory of a hash aside if the budget is small, because a node that is full could not spare it later.
     pub(crate) fn set_budget(&self, budget: Budget) {
-        self.thrift.is_on.store(budget.bytes < HASH_KEEPING_BUDGET_BYTES_MIN, Ordering::Relaxed);
+        if budget.bytes < HASH_SHARING_BUDGET_BYTES {
+            self.shared.0.get_or_init(|| Mutex::new(HashMemory::resident(PASSWORD_COST.0)));
+        }
     }
 
     pub(crate) fn begin(&self, by: Checker, hash: PasswordHash, password: Secret) {
@@ -89,7 +86,7 @@ impl Checkers {
 }
 
 impl Thread {
-    fn start(waker: Arc<Waker>, checker: Checker, thrift: Arc<Thrift>) -> io::Result<Self> {
+    fn start(waker: Arc<Waker>, checker: Checker, shared: Arc<Shared>) -> io::Result<Self> {
         let ((questions, asked), (answer, answers)) = (mpsc::channel(), mpsc::channel());
         let (hashed, hashes) = mpsc::channel();
         let name = if checker == Checker::Guesses { "guesses" } else { "passwords" };
@@ -98,7 +95,7 @@ impl Thread {
             if checker == Checker::Guesses && cfg!(target_os = "linux") {
                 let _ = rustix::process::nice(GUESSES_NICE);
             }
-            work(&asked, &answer, &hashed, &waker, &thrift);
+            work(&asked, &answer, &hashed, &waker, &shared);
         })?;
         Ok(Self { questions, answers, hashes })
     }
@@ -109,7 +106,7 @@ fn work(
     answers: &Sender<bool>,
     hashes: &Sender<Option<PasswordHash>>,
     waker: &Waker,
-    thrift: &Thrift,
+    shared: &Shared,
 ) {
     let mut memory = HashMemory::default();
     for (job, password) in questions {
@@ -118,14 +115,14 @@ fn work(
             Job::Hash { salt } => {
                 // A failed send is ignored: it only means that the event loop has exited.
                 let _ = hashes.send(
-                    thrift.run(&mut memory, |it| PasswordHash::new_in(&password, salt, PASSWORD_COST, it)),
+                    shared.run(&mut memory, |it| PasswordHash::new_in(&password, salt, PASSWORD_COST, it)),
                 );
                 let _ = waker.wake();
                 continue;
             }
         };
         let began = Instant::now();
-        let is_right = thrift.run(&mut memory, |it| hash.verify(&password, it));
+        let is_right = shared.run(&mut memory, |it| hash.verify(&password, it));
         let rest = began.elapsed() * WRONG_PASSWORD_REST_TIMES;
         if answers.send(is_right).is_err() {
             return;

@@ -8,15 +8,19 @@
 //! Requests wait for values, so value reads never queue behind background work. A failed read
 //! is an ordinary result ([`ReadFault`]); it never ends the process, because it
 //! says nothing about what was written. Reads are not verified here: the caller knows the checksum.
+//!
+//! A read takes its memory only when it begins. Only so many bytes of values are read for one turn of the loop, so that
+//! the node can send or count them before more arrive.
 
 mod open_files;
 #[cfg(test)]
 mod tests;
 
 use super::files::{Files, forget_cached, read};
-use crate::limits::{BACKGROUND_READS_MAX, READ_AT_ONCE_BYTES_MAX, VALUE_READS_MAX};
+use crate::limits::{BACKGROUND_READS_MAX, READ_AT_ONCE_BYTES_MAX, READ_TURN_BYTES_MAX, VALUE_READS_MAX};
 use bytes::Bytes;
 use gtstore_engine::{FileName, ReadDone, ReadFault, ReadRequest, Stretch, index_file};
+use gtstore_protocol::memory::Budget;
 use open_files::OpenFiles;
 use rustix::io::{Errno, ReadWriteFlags};
 use std::collections::VecDeque;
@@ -42,6 +46,12 @@ pub(crate) struct Readers {
     done: Receiver<ReadDone>,
     /// Whether the file system supports non-blocking reads (`RWF_NOWAIT`).
     can_read_at_once: bool,
+    /// Most bytes of values that the loop, and separately the threads, begin to read for one turn.
+    turn_bytes_max: usize,
+    /// The bytes that the loop has read in this turn.
+    at_once_bytes: usize,
+    /// Whether a thread has delivered a read in this turn.
+    has_delivered: bool,
 }
 
 impl Readers {
@@ -54,6 +64,9 @@ impl Readers {
             background: Arc::new(Queue::new(BACKGROUND_READS_MAX)),
             done,
             can_read_at_once: true,
+            turn_bytes_max: usize::MAX,
+            at_once_bytes: 0,
+            has_delivered: false,
         };
         for _ in 0..VALUE_READERS {
             readers.spawn("read", &readers.values, files, &news, waker, || {})?;
@@ -101,8 +114,23 @@ impl Readers {
     }
 
     /// Passes each read completed since the last call to `each`.
-    pub(crate) fn take_done(&self, mut each: impl FnMut(ReadDone)) {
-        self.done.try_iter().for_each(&mut each);
+    pub(crate) fn take_done(&mut self, mut each: impl FnMut(ReadDone)) {
+        for done in self.done.try_iter() {
+            self.has_delivered = true;
+            each(done);
+        }
+    }
+
+    /// Lets further values be read, as many as suit the memory budget. Every read that a thread has begun wakes the loop,
+    /// so this is called again before the threads could wait for ever.
+    #[inline]
+    pub(crate) fn end_turn(&mut self, budget: Budget) {
+        let bytes_max = budget.cap(READ_TURN_BYTES_MAX);
+        self.at_once_bytes = 0;
+        if std::mem::take(&mut self.has_delivered) || self.turn_bytes_max != bytes_max {
+            self.turn_bytes_max = bytes_max;
+            self.values.renew(bytes_max);
+        }
     }
 
     /// Closes files that are about to be removed, because an open file keeps its disk space.
@@ -117,9 +145,10 @@ impl Readers {
     /// Reads a range if all of it is in the page cache. Never blocks, not even to open a file.
     fn read_at_once(&mut self, stretch: &Stretch) -> Option<Bytes> {
         let length = usize::try_from(stretch.length).ok()?;
-        if !self.can_read_at_once || length > READ_AT_ONCE_BYTES_MAX {
+        if !self.can_read_at_once || length > READ_AT_ONCE_BYTES_MAX || self.at_once_bytes >= self.turn_bytes_max {
             return None;
         }
+        self.at_once_bytes += length;
         let file = self.open_files.known(stretch.segment)?;
         let mut bytes = vec![0; length];
         let flags = ReadWriteFlags::NOWAIT;
@@ -199,12 +228,14 @@ struct Queue {
 #[derive(Debug, Default)]
 struct Inbox {
     requests: VecDeque<ReadRequest>,
+    /// The bytes of values that may still begin to be read.
+    room: usize,
     closed: bool,
 }
 
 impl Queue {
     fn new(max: usize) -> Self {
-        Self { inbox: Mutex::default(), bell: Condvar::new(), max }
+        Self { inbox: Mutex::new(Inbox { room: usize::MAX, ..Inbox::default() }), bell: Condvar::new(), max }
     }
 
     /// Locks the inbox. Poisoning is ignored, because a panic cannot leave the inbox inconsistent.
@@ -226,9 +257,19 @@ impl Queue {
 
     /// Waits for the next request. Returns `None` once the queue is closed.
     fn pop(&self) -> Option<ReadRequest> {
-        let idle = |inbox: &mut Inbox| inbox.requests.is_empty() && !inbox.closed;
+        let idle = |inbox: &mut Inbox| (inbox.requests.is_empty() || inbox.room == 0) && !inbox.closed;
         let mut inbox = self.bell.wait_while(self.inbox(), idle).unwrap_or_else(PoisonError::into_inner);
-        if inbox.closed { None } else { inbox.requests.pop_front() }
+        let request = if inbox.closed { None } else { inbox.requests.pop_front() };
+        if let Some(ReadRequest::Value(stretch)) = &request {
+            inbox.room = inbox.room.saturating_sub(stretch.length as usize);
+        }
+        request
+    }
+
+    fn renew(&self, room: usize) {
+        if std::mem::replace(&mut self.inbox().room, room) == 0 {
+            self.bell.notify_all();
+        }
     }
 
     fn close(&self) {

@@ -149,3 +149,18 @@ fn few_segments_are_kept_open_and_a_removed_one_is_not() {
 }
 
 const OPEN_MAX: u64 = gtstore_protocol::limits::OPEN_SEGMENTS_MAX as u64;
+
+#[test]
+fn values_beyond_the_bytes_of_a_turn_are_read_in_the_next() {
+    let (mut bench, small) = (Bench::new(), Budget { bytes: 0 });
+    let length = small.cap(READ_TURN_BYTES_MAX);
+    let path = bench.dir.path().join(FileName::Segment(0).to_text());
+    OpenOptions::new().write(true).open(path).unwrap().set_len((HEADER.len() + length) as u64).unwrap();
+    bench.readers.end_turn(small);
+    (0..3).for_each(|_| assert!(bench.value(0, 0, length as u32).is_none()));
+    for waiting in [2, 1, 0] {
+        assert_eq!(bench.wait().result.map(|bytes| bytes.len()), Ok(length));
+        assert_eq!(bench.readers.values.inbox().requests.len(), waiting);
+        bench.readers.end_turn(small);
+    }
+}

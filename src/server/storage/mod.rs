@@ -146,6 +146,7 @@ fn run_once(
         taken: None,
     };
     server.set_list(process.node.access_list(), process.node.is_exposed());
+    server.ports.checkers.iter().for_each(|checkers| checkers.set_budget(process.node.budget()));
     process.introduce(&mut server);
     notify::started_when_ready(http)?;
     let served = server.run(&mut process, reloads, kept);
@@ -188,6 +189,7 @@ impl Driver for Process<'_> {
             self.relays.budget = self.node.budget().under(self.node.memory_pressure());
             self.links.limit_queues(self.node.budget(), self.node.memory_pressure());
         }
+        self.readers.end_turn(self.node.budget());
         server.tend_activity(&mut self.node);
         let (net, now) = (&mut server.net, server.now.mono);
         self.links.dial_due(net, now, self.node.identity());

@@ -339,7 +339,7 @@ mod tests {
             ("--http-role voter", "--http-role"),
             ("--http-role follower --http off", "--http off"),
             ("--http-keyspace a/b", "--http-keyspace"),
-            ("--memory-bytes 1MiB", "32MiB or more"),
+            ("--memory-bytes 1MiB", "64MiB or more"),
             ("--cache-bytes x", "--cache-bytes"),
             ("--disk-reserve-bytes 1,5G", "--disk-reserve-bytes"),
             ("--disk-quota-bytes 100", "8MiB or more"),

@@ -49,7 +49,7 @@ pub use host::{Host, Options, Order};
 
 use super::resp::{Fault, encode};
 use super::run::{Database, Done, Job, JobId};
-use crate::limits::REDIS_HELD_BYTES_MAX;
+use crate::limits::{REDIS_HELD_BYTES_MAX, REDIS_SPARED_BYTES};
 use bytes::BytesMut;
 use core::net::SocketAddr;
 use gtstore_access::{Caller, Refusal};
@@ -363,11 +363,14 @@ impl Sessions {
     /// Runs one session, and updates its counted memory and its timer.
     fn serve(&mut self, now: Now, host: &dyn Host, session: &mut Session) {
         session.is_runnable = false;
-        let is_crowded = self.held_bytes > self.shared.budget.cap(REDIS_HELD_BYTES_MAX);
+        // The cap shrinks only below half of the ample budget, so that a small node still takes a large request.
+        let held_max = self.shared.budget.cap(2 * REDIS_HELD_BYTES_MAX).min(REDIS_HELD_BYTES_MAX);
+        let (is_crowded, is_packed) = (self.held_bytes > held_max, self.held_bytes > 2 * held_max);
         let mut cx = Context { now, host, session, others: &mut self.sessions, shared: &mut self.shared };
         let wake_at = serve::serve(&mut cx).into_iter().chain(cx.session.cork(now.mono)).min();
         let held = cx.session.held();
-        if is_crowded && held > cx.session.counted_bytes.max(4 * FRAME_BYTES_FREE) {
+        let holds_much = held > 4 * FRAME_BYTES_FREE || (is_packed && cx.session.decoder.held() > REDIS_SPARED_BYTES);
+        if is_crowded && holds_much && held > cx.session.counted_bytes {
             serve::refuse(&mut cx, Fault::NoRoom);
         }
         self.held_bytes = self.held_bytes + held - std::mem::replace(&mut session.counted_bytes, held);

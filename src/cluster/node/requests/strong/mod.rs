@@ -82,6 +82,7 @@ use jobs::job::{Job, Jobs, Later, Work};
 use jobs::latest;
 use jobs::leader::{Leader, Needs};
 use jobs::loads::Loads;
+use jobs::pacing::Pacing;
 use jobs::step::StepCall;
 use jobs::vet::Cautions;
 
@@ -97,6 +98,7 @@ pub struct Strong {
     removing: Vec<JobId>,
     cautions: Cautions,
     loads: Loads,
+    pacing: Pacing,
     /// The pending row that stands for all jobs. Its timer fires at the next check of their deadlines and pauses.
     row: Option<RowId>,
     look_at: Option<Instant>,
@@ -370,7 +372,15 @@ impl Strong {
         if self.loads.join(job) {
             return;
         }
-        match self.leader.run(job, rules, env) {
+        if self.pacing.holds_back(job, env) {
+            job.note(Behind::Calls);
+            return self.put_off(id, Later::Pause, env);
+        }
+        let ran = self.leader.run(job, rules, env);
+        if ran.is_ok() {
+            self.pacing.note_ran(job, env);
+        }
+        match ran {
             Ok(Needs::Flight(flight)) => {
                 self.cautions.has_large |= self.leader.flights[flight].bytes > VALUE_BYTES_MAX;
                 self.leader.flights.add_job(flight, id, job);

@@ -76,7 +76,7 @@ impl Subscriber {
     ) -> bool {
         let before = std::mem::replace(&mut self.unsent_bytes, unsent);
         let Some(now) = self.fed_at.take() else { return false };
-        let bytes_max = budget.cap(REDIS_SUBSCRIBER_BYTES_MAX);
+        let bytes_max = budget.per_request(REDIS_SUBSCRIBER_BYTES_MAX);
         self.bytes_high = bytes_max / (REDIS_SUBSCRIBER_BYTES_MAX / REDIS_SUBSCRIBER_BYTES_HIGH);
         // With a smaller backlog, it may be only the kernel's buffer that takes bytes, and not the client.
         if before > self.bytes_high / 2 && unsent < before + added {

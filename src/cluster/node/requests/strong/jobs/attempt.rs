@@ -16,7 +16,7 @@ use crate::env::Env;
 use crate::limits::{JOB_BYTES_MAX, JOB_READ_BYTES_MAX, LOCK_WAIT_MS_MIN, LOCK_WAIT_ROUNDS};
 use crate::requests::strong::redis::paging::{PageChanges, Source};
 use gtstore_engine::{HashedKey, Prefetch};
-use gtstore_protocol::limits::PREFETCHED_KEYS;
+use gtstore_protocol::limits::{PREFETCHED_KEYS, VALUE_BYTES_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, Shard};
 use gtstore_values::batch::Held;
@@ -120,6 +120,7 @@ impl<'a> Attempt<'a> {
         env: &Env,
     ) -> Self {
         let round_ms = env.traffic.latencies.rounds.ms(env.now());
+        let room = env.base.options.budget.per_request(JOB_READ_BYTES_MAX);
         let patience_ms = LOCK_WAIT_MS_MIN.max(LOCK_WAIT_ROUNDS * round_ms);
         Self {
             leader,
@@ -127,7 +128,7 @@ impl<'a> Attempt<'a> {
             rules,
             scope,
             patient_until: scope.started.after_ms(patience_ms),
-            room: JOB_READ_BYTES_MAX,
+            room: room.max(rules.redis_bytes_max + VALUE_BYTES_MAX),
             later: None,
             pages: PageChanges::default(),
         }

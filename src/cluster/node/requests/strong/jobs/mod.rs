@@ -18,6 +18,7 @@
 //! | [`reclaim`] | running the jobs that evict keys and delete orphaned pages |
 //! | [`latest`] | reading the register that a job builds on |
 //! | [`loads`] | jobs that wait for the disk |
+//! | [`pacing`] | jobs that wait for memory |
 //! | [`cell`] | the keys that are being changed or waited for |
 //! | [`flight`] | the jobs and keys that share a proposal |
 //! | [`propose`] | turning a flight into a proposal, and applying the decision |
@@ -32,6 +33,7 @@ pub(super) mod job;
 pub(super) mod latest;
 pub(super) mod leader;
 pub(super) mod loads;
+pub(super) mod pacing;
 mod propose;
 pub(super) mod reclaim;
 mod single;
