@@ -10,7 +10,7 @@ use gtstore_protocol::limits::members::{MESH_MEMBERS_MAX, REPORT_MS};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{Level, Member, MemberState, Table, check_descent};
 use gtstore_protocol::types::{ConnId, DiskUuid, Epoch, Incarnation, Instant, NodeId, Now, Room};
-use gtstore_protocol::wire::manager::{DiskSpace, Join, ManagerToNode, NodeToManager};
+use gtstore_protocol::wire::manager::{Capacity, Join, ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::{Vitals, decode_table};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +41,8 @@ pub(super) struct Seen {
     /// Whether the node has sent a report since it joined.
     has_reported: bool,
     pub(super) vitals: Vitals,
-    pub(super) space: Option<DiskSpace>,
+    pub(super) space: Option<Capacity>,
+    pub(super) memory: Option<Capacity>,
     /// Peers that do not answer this node, and the node itself if it is new and takes no writes.
     silent: BTreeSet<NodeId>,
     pub(super) incarnation: Incarnation,
@@ -199,6 +200,11 @@ impl Manager {
                 if self.left_out.contains(&node) && !self.held_back(now.mono, &self.table).contains(&node) {
                     self.left_out.remove(&node);
                     self.plan_soon(now.mono);
+                }
+            }
+            NodeToManager::Memory(memory) => {
+                if let Some(seen) = self.members.seen_on(conn) {
+                    seen.memory = Some(memory);
                 }
             }
             NodeToManager::Space(space) => {
@@ -382,6 +388,7 @@ impl Manager {
             has_reported: false,
             vitals: Vitals { epoch: join.epoch, ..Vitals::default() },
             space: None,
+            memory: None,
             silent: BTreeSet::new(),
             incarnation: join.incarnation,
             starts: join.starts,

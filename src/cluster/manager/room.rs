@@ -1,23 +1,32 @@
-//! Checks that the members' disks have room for a change of ownership, before it begins.
+//! Checks that the members' disks and memory have room for a change of ownership, before it begins.
 //!
 //! A move that does not fit never ends, and leaves its receivers refusing puts. The check is an estimate from the
-//! nodes' last reports: every copy of a sector counts with the average size. A disk of unknown size always has room.
+//! nodes' last reports: every copy of a sector counts with the average size. What a node does not report always
+//! has room.
 
 use super::Manager;
 use super::outlook::{placed, settled};
 use gtstore_protocol::ring::{ChangeError, MemberState, Table};
 use gtstore_protocol::text::human_bytes;
 use gtstore_protocol::types::{Instant, NodeId};
-use gtstore_protocol::wire::manager::DiskSpace;
+use gtstore_protocol::wire::manager::Capacity;
 use std::collections::BTreeMap;
 use std::fmt;
 
 /// The most nodes that a refusal names, so that its advice fits into a reply.
 const NAMED_MAX: usize = 3;
 
-/// A node that would get more than its disk can take.
+/// What a node may have too little of.
+#[derive(Clone, Copy)]
+enum Resource {
+    Disk,
+    Memory,
+}
+
+/// A node that would get more than it can take.
 struct Shortage {
     node: NodeId,
+    resource: Resource,
     /// The bytes by which its data would grow.
     needed: u64,
     /// The bytes that it can take before it refuses puts.
@@ -27,7 +36,11 @@ struct Shortage {
 impl fmt::Display for Shortage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (node, needed, room) = (self.node, human_bytes(self.needed), human_bytes(self.room));
-        write!(f, "node {node} would get about {needed} more and has room for {room}")
+        let place = match self.resource {
+            Resource::Disk => "on its disk",
+            Resource::Memory => "in its memory",
+        };
+        write!(f, "node {node} would get about {needed} more and has room for {room} {place}")
     }
 }
 
@@ -46,8 +59,8 @@ impl Manager {
             named.push(format!("{} more lack room", shortages.len() - NAMED_MAX));
         }
         Err(ChangeError::Other(format!(
-            "the disks are too small, and would refuse puts: {}. Add nodes, enlarge these disks or delete keys \
-             first, or give these nodes a smaller share (`gtstore cluster weight NODE W`)",
+            "nodes would refuse puts: {}. Add nodes, enlarge these or delete keys first, or give them a smaller \
+             share (`gtstore cluster weight NODE W`)",
             named.join("; ")
         )))
     }
@@ -61,7 +74,7 @@ impl Manager {
             if let Some(member) = next.members.get_mut(&node).filter(|new| new.state == MemberState::Joining)
             {
                 log::warn!(
-                    "{shortage}, so it waits: enlarge its disk, or give it a smaller share (`gtstore cluster weight \
+                    "{shortage}, so it waits: enlarge that, or give it a smaller share (`gtstore cluster weight \
                      {node} W`), then run `gtstore cluster join {node}`"
                 );
                 member.state = MemberState::Waiting;
@@ -73,8 +86,20 @@ impl Manager {
 
     /// The nodes that lack room, the worst first.
     fn shortages(&self, now: Instant, next: &Table) -> Vec<Shortage> {
+        let of = |resource| self.shortages_of(resource, now, next);
+        let mut shortages: Vec<Shortage> = [Resource::Disk, Resource::Memory].into_iter().flat_map(of).collect();
+        shortages.sort_by_key(|short| std::cmp::Reverse(short.needed - short.room));
+        shortages
+    }
+
+    fn shortages_of(&self, resource: Resource, now: Instant, next: &Table) -> Vec<Shortage> {
         let held = self.table.loads();
-        let space_of = |node| self.members.seen(node).and_then(|seen| seen.space);
+        let space_of = |node| {
+            self.members.seen(node).and_then(|seen| match resource {
+                Resource::Disk => seen.space,
+                Resource::Memory => seen.memory,
+            })
+        };
         let Some(copy_bytes) = copy_bytes(&held, space_of) else { return Vec::new() };
         let mut last = settled(next);
         if last.owners().iter().any(|node| last.members.get(node).is_some_and(|member| !member.may_own())) {
@@ -84,18 +109,16 @@ impl Manager {
             // Copies that a node gives away free their space as the moves finish.
             let gained = copies.saturating_sub(held.get(&node).map_or(0, |held| held.0));
             let (needed, room) = (copy_bytes.saturating_mul(gained as u64), space_of(node)?.room_bytes);
-            (needed > room).then_some(Shortage { node, needed, room })
+            (needed > room).then_some(Shortage { node, resource, needed, room })
         };
-        let mut shortages: Vec<Shortage> = last.loads().into_iter().filter_map(shortage).collect();
-        shortages.sort_by_key(|short| std::cmp::Reverse(short.needed - short.room));
-        shortages
+        last.loads().into_iter().filter_map(shortage).collect()
     }
 }
 
-/// The average bytes on disk of one copy of a sector; `None` if no owner has reported any.
+/// The average bytes of one copy of a sector; `None` if no owner has reported any.
 fn copy_bytes(
     held: &BTreeMap<NodeId, (usize, usize)>,
-    space_of: impl Fn(NodeId) -> Option<DiskSpace>,
+    space_of: impl Fn(NodeId) -> Option<Capacity>,
 ) -> Option<u64> {
     let owners = held.iter().filter(|entry| entry.1.0 > 0);
     let reported = owners.filter_map(|(&node, held)| Some((space_of(node)?.data_bytes, held.0 as u64)));

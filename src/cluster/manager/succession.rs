@@ -99,7 +99,7 @@ impl Manager {
         {
             return Err(format!("the live nodes may lack acknowledged writes of keyspace {}", keyspace.name));
         }
-        self.check_room(now, without).map_err(|_| "the disks are too small for its copies".to_owned())
+        self.check_room(now, without).map_err(|_| "the other nodes have no room for its copies".to_owned())
     }
 
     /// Whether some write quorum of a sector of `dead` has no live node with complete copies. A keyspace in memory does

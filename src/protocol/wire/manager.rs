@@ -30,7 +30,9 @@ pub enum NodeToManager {
         silent: Vec<NodeId>,
     },
     /// The node's disk space, sent with each report unless the disk has no size.
-    Space(DiskSpace),
+    Space(Capacity),
+    /// The memory of the node's keys, and its room for more. Sent with each report from protocol level 11 on.
+    Memory(Capacity),
     /// These sector copies have been streamed to their new owners, completely and durably. Repeated with each report
     /// until the table shows the moves as finished.
     Streamed(Vec<Arrived>),
@@ -88,10 +90,10 @@ pub enum NodeToManager {
     Table(Bytes),
 }
 
-/// What a node's data takes on its disk, and how much more fits. Both are estimates.
+/// What a node's data takes on its disk or in its memory, and how much more fits. Both are estimates.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct DiskSpace {
-    /// Bytes of live records and their index files.
+pub struct Capacity {
+    /// Bytes of live records and their index files, or of keys in memory.
     pub data_bytes: u64,
     /// Bytes that can be added before puts are refused.
     pub room_bytes: u64,
@@ -203,6 +205,7 @@ messages! {
         0x8e => WantFlush { keyspace, seen },
         0x8f => WantSeal { keyspace, name: Max<KEYSPACE_NAME_BYTES_MAX> },
         0x90 => Flush { keyspace, seal },
+        0x9d => Memory(memory),
         0x9e => Machine { name: Address },
         0x9f => Lost { keyspace, copies },
     }
@@ -227,7 +230,7 @@ structs! {
         zone: Printable<ZONE_BYTES_MAX>, weight, epoch, manual,
     }
     Arrived { sector, to, since }
-    DiskSpace { data_bytes, room_bytes }
+    Capacity { data_bytes, room_bytes }
 }
 
 /// The kinds of messages that carry a table or changes to one.

@@ -3,7 +3,7 @@
 use super::*;
 use gtstore_protocol::ring::LostCopies;
 use gtstore_protocol::types::{Actor, Instant};
-use gtstore_protocol::wire::manager::{Arrived, DiskSpace, Join};
+use gtstore_protocol::wire::manager::{Arrived, Capacity, Join};
 
 pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
     let join = Join {
@@ -25,7 +25,8 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         ("", NodeToManager::Join(join)),
         ("", NodeToManager::Report { vitals: vitals(31), silent: Vec::new() }),
         ("silent", NodeToManager::Report { vitals: vitals(31), silent: vec![NodeId(85), NodeId(86)] }),
-        ("", NodeToManager::Space(DiskSpace { data_bytes: 92, room_bytes: 93 })),
+        ("", NodeToManager::Space(Capacity { data_bytes: 92, room_bytes: 93 })),
+        ("", NodeToManager::Memory(Capacity { data_bytes: 92, room_bytes: 93 })),
         ("", NodeToManager::Streamed(streamed)),
         ("", NodeToManager::HandedOver),
         ("", NodeToManager::Resizing { since: Epoch(9), is_done: true }),

@@ -238,6 +238,7 @@ family!(NodeToManager {
     WantKeyspace,
     Lost,
     Machine,
+    Memory,
     WantFlush,
     WantSeal,
     Flush

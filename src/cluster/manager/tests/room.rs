@@ -1,16 +1,16 @@
-//! Changes of membership that the disks have no room for.
+//! Changes of membership that the nodes have no room for.
 
 use super::bench::Bench;
 use super::*;
 use gtstore_protocol::ring::{Change, MemberState};
-use gtstore_protocol::wire::manager::DiskSpace;
+use gtstore_protocol::wire::manager::Capacity;
 
 const MIB: u64 = 1 << 20;
 
 /// Has a node report 1 MiB of data for each of its sector copies, and `room_mib` of free space.
 fn report(bench: &mut Bench, node: u32, room_mib: u64) {
     let data_bytes = bench.copies(node) as u64 * MIB;
-    let space = DiskSpace { data_bytes, room_bytes: room_mib * MIB };
+    let space = Capacity { data_bytes, room_bytes: room_mib * MIB };
     bench.tell(Input::Node { conn: ConnId(node.into()), message: NodeToManager::Space(space) });
 }
 
@@ -43,6 +43,18 @@ fn a_change_without_room_is_refused_with_its_figures_until_there_is_room() {
         (1..=3).for_each(|node| report(&mut bench, node, 11));
         assert_eq!(bench.apply().moves, 32);
     }
+}
+
+#[test]
+fn a_change_is_refused_if_only_the_memory_has_no_room() {
+    let mut bench = Bench::new(4);
+    for node in 1..=4 {
+        report(&mut bench, node, 1000);
+        let memory = Capacity { data_bytes: 32 * MIB, room_bytes: 9 * MIB };
+        bench.tell(Input::Node { conn: ConnId(node.into()), message: NodeToManager::Memory(memory) });
+    }
+    let obstacle = bench.command(ClusterCommand::Stage(Change::Leave(NodeId(4)))).obstacle;
+    assert!(obstacle.contains("has room for 9.0 MiB in its memory"), "{obstacle}");
 }
 
 #[test]

@@ -16,13 +16,13 @@ use super::Replica;
 use super::memory::Reading;
 use gtstore_engine::{DiskEvent, HashedKey};
 use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
-use gtstore_protocol::memory::{MemoryFigures, Pressure};
+use gtstore_protocol::memory::{Budget, MemoryFigures, Pressure};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Dot, Room, WallMs};
 use gtstore_protocol::version::{Content, Object, ObjectRef};
 use gtstore_protocol::wire::client::Rejection;
-use gtstore_protocol::wire::manager::DiskSpace;
+use gtstore_protocol::wire::manager::Capacity;
 use gtstore_protocol::wire::peer::{Entry, Frame, Refusal};
 use gtstore_values::pages::PageName;
 use gtstore_values::register::is_reserved;
@@ -143,14 +143,21 @@ impl Replica {
 
     /// The figures that the manager checks moves against; `None` if the disk has no size. Garbage counts as room,
     /// because a filling disk is compacted.
-    pub fn disk_space(&self) -> Option<DiskSpace> {
+    pub fn disk_space(&self) -> Option<Capacity> {
         let ((log_bytes, live_bytes), DiskFigures { free, reserve, .. }) =
             (self.engine.log_bytes(), self.space.figures);
         let garbage = log_bytes.saturating_sub(live_bytes.saturating_mul(SPACE_PERCENT_TIGHT) / 100);
         // Keys of `memory` keyspaces are in no file, and an index file is never larger than its segment.
         let index_bytes = self.engine.size().0.saturating_mul(INDEX_RECORD_BYTES).min(live_bytes);
         let room_bytes = free?.saturating_add(garbage).saturating_sub(reserve);
-        Some(DiskSpace { data_bytes: live_bytes + index_bytes, room_bytes })
+        Some(Capacity { data_bytes: live_bytes + index_bytes, room_bytes })
+    }
+
+    /// The same figures for the memory; `None` if the budget has no limit.
+    pub fn memory_space(&self) -> Option<Capacity> {
+        let MemoryFigures { budget_bytes, used_bytes, key_bytes, used_bytes_max, .. } = self.memory.figures();
+        let room_bytes = used_bytes_max.saturating_sub(used_bytes);
+        (budget_bytes != Budget::default().bytes).then_some(Capacity { data_bytes: key_bytes, room_bytes })
     }
 
     /// Whether an object from a move, a hint or a repair fits on the disk and in memory. The limits are more generous
