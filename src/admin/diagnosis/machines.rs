@@ -42,8 +42,7 @@ pub(super) fn memory((node, report): (NodeId, &SelfReport)) -> Option<Finding> {
     let text =
         format!("node {node} {state}: it uses {used} ({keys} for keys), and may use {max} of its {budget}");
     let advice = "A node that lacks memory: delete keys, give it more memory, or add a node. Deleted keys of eventual \
-                  keyspaces free theirs after --reap-after. Reads and deletes go on. If the node uses far less than \
-                  it may, its memory is fragmented: restart it.";
+                  keyspaces free theirs after --reap-after. Reads and deletes go on.";
     Some(Finding::new(kind, text, advice).about(node).counting(memory.used_bytes))
 }
 
