@@ -11,6 +11,7 @@ mod fields;
 pub mod files;
 mod flush;
 mod large;
+mod memory;
 mod notifications;
 pub mod pubsub;
 mod scripts;
