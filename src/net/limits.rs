@@ -49,7 +49,7 @@ pub(crate) const UNREAD_BYTES_MAX: usize = 512 << 20;
 pub(crate) const READERS_BYTES_MIN: usize = LARGE_VALUE_BYTES_DEFAULT + (2 << 20);
 /// A client counts as reading for this long after it has read [`UNREAD_BYTES_MIN`].
 pub(crate) const READS_FOR: Duration = Duration::from_secs(1);
-/// Most bytes of empty send buffers that all clients' connections keep for reuse. Each may keep an equal share.
+/// Most bytes of empty buffers that all clients' connections keep for reuse. Each may keep an equal share.
 pub(crate) const KEPT_BYTES_MAX: usize = 256 << 20;
 /// A client that has sent less of a request than this is not closed to free memory.
 pub(crate) const SENDER_SPARED_BYTES: usize = 4 << 10;

@@ -370,6 +370,12 @@ impl Conn {
         self.packer.close(&mut self.writer);
     }
 
+    /// Frees the empty buffers that are larger than `bytes_max`.
+    pub(super) fn release_above(&mut self, bytes_max: usize) {
+        self.writer.release_above(bytes_max);
+        self.decoder.release_above(bytes_max);
+    }
+
     /// Bytes waiting to be sent.
     pub(super) fn queued(&self) -> usize {
         self.writer.len() + self.queue_bytes

@@ -47,7 +47,7 @@ pub(super) struct Room {
     pub(super) unread_timeout: Duration,
     /// Up to this many bytes of unread replies, a client that reads is not closed.
     readers_max: usize,
-    /// The largest empty send buffer that a client's connection keeps.
+    /// The largest empty buffer that a client's connection keeps.
     pub(super) kept_max: usize,
 }
 
@@ -67,7 +67,7 @@ impl Room {
             unread_max: UNREAD_BYTES_MAX / 2,
             unread_timeout: UNREAD_TIMEOUT,
             readers_max: 0,
-            kept_max: usize::MAX,
+            kept_max: KEPT_BYTES_MAX,
         }
     }
 
@@ -115,7 +115,7 @@ impl Net {
     /// `free_bytes` is what the buffers could take before the node would refuse puts.
     pub fn set_budget(&mut self, budget: Budget, free_bytes: usize) {
         self.room.readers_max = (free_bytes / 2).clamp(READERS_BYTES_MIN, UNREAD_BYTES_MAX);
-        // A Redis connection has a second buffer in its session.
+        // A connection has two buffers, one of which a Redis session may hold.
         self.room.kept_max = budget.cap(KEPT_BYTES_MAX) / (2 * self.conns.len()).max(1);
         if std::mem::replace(&mut self.room.budget, budget) != budget {
             self.room.arriving_max = budget.cap(ARRIVING_BYTES_MAX);
@@ -182,10 +182,10 @@ impl Net {
         );
     }
 
-    /// Recounts a client's unread replies after a write of `written` bytes, and frees a buffer that it may not keep.
+    /// Recounts a client's unread replies after a write of `written` bytes, and frees the buffers that it may not keep.
     pub(super) fn weigh_unread(&mut self, conn: ConnId, written: usize) {
         let Some(found) = lookup(&mut self.conns, conn).filter(|found| found.serves_client()) else { return };
-        found.writer.release_above(self.room.kept_max);
+        found.release_above(self.room.kept_max);
         let queued = found.queued();
         if found.unread == 0 || written >= found.unread_due.1 {
             found.unread_due = (Instant::now() + self.room.unread_timeout, UNREAD_BYTES_MIN);

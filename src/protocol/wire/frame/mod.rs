@@ -143,6 +143,14 @@ impl Decoder {
         self.buffer.extend_from_slice(bytes);
     }
 
+    /// Frees the buffer if it is empty, and an earlier frame has grown it to `bytes_max` or more.
+    #[inline]
+    pub fn release_above(&mut self, bytes_max: usize) {
+        if self.buffer.is_empty() && self.buffer.try_reclaim(bytes_max) {
+            self.buffer = BytesMut::new();
+        }
+    }
+
     /// Bytes received and not yet returned in a frame.
     #[inline]
     #[must_use]
