@@ -543,7 +543,7 @@ mutants! {
     EvictPinned,
     /// A keyspace over its size cap accepts writes however far its evictions lag behind.
     BoundByHandAlone,
-    /// An owner at the last stage of memory pressure votes for no value, not even for the shorter one that a pop leaves.
+    /// An owner at the last stage of memory pressure votes for no value, not even for what a pop leaves.
     RefusePopsWithoutMemory,
     /// A node restored from a snapshot uses the snapshot's outdated routing table to decide that it has caught up with
     /// a peer.

@@ -87,7 +87,8 @@ impl Manager {
     /// The nodes that lack room, the worst first.
     fn shortages(&self, now: Instant, next: &Table) -> Vec<Shortage> {
         let of = |resource| self.shortages_of(resource, now, next);
-        let mut shortages: Vec<Shortage> = [Resource::Disk, Resource::Memory].into_iter().flat_map(of).collect();
+        let mut shortages: Vec<Shortage> =
+            [Resource::Disk, Resource::Memory].into_iter().flat_map(of).collect();
         shortages.sort_by_key(|short| std::cmp::Reverse(short.needed - short.room));
         shortages
     }

@@ -203,7 +203,9 @@ impl Node {
         if let Some(space) = self.env.replica.disk_space() {
             self.tell_manager(NodeToManager::Space(space));
         }
-        if let Some(memory) = self.env.replica.memory_space().filter(|_| self.env.base.view.level() >= Level::ELEVEN) {
+        if let Some(memory) =
+            self.env.replica.memory_space().filter(|_| self.env.base.view.level() >= Level::ELEVEN)
+        {
             self.tell_manager(NodeToManager::Memory(memory));
         }
     }

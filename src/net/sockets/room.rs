@@ -16,7 +16,10 @@
 
 use super::conn::{Arriving, Conn};
 use super::{Net, lookup, now_if_due};
-use crate::limits::{ARRIVING_BYTES_MAX, KEPT_BYTES_MAX, READERS_BYTES_MIN, READS_FOR, SENDER_SPARED_BYTES, UNREAD_BYTES_MAX, UNREAD_BYTES_MIN, UNREAD_TIMEOUT};
+use crate::limits::{
+    ARRIVING_BYTES_MAX, KEPT_BYTES_MAX, READERS_BYTES_MIN, READS_FOR, SENDER_SPARED_BYTES, UNREAD_BYTES_MAX,
+    UNREAD_BYTES_MIN, UNREAD_TIMEOUT,
+};
 use gtstore_protocol::limits::{FRAME_BYTES_FREE, FRAME_TIMEOUT};
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::ConnId;
@@ -127,9 +130,12 @@ impl Net {
     /// Closes the clients that have sent a part of a request, if those parts together are over the cap. Frames up to
     /// 64 KiB need no reservation, and thousands of them could take the last memory of a small node.
     pub fn end_slow_senders(&mut self) {
-        let is_sending = |conn: &Conn| conn.serves_client() && conn.arriving.is_none() && conn.begun() > SENDER_SPARED_BYTES;
+        let is_sending = |conn: &Conn| {
+            conn.serves_client() && conn.arriving.is_none() && conn.begun() > SENDER_SPARED_BYTES
+        };
         let senders = self.open_conns().filter(|(_, conn)| is_sending(conn));
-        if senders.map(|(_, conn)| conn.begun().min(FRAME_BYTES_FREE)).sum::<usize>() > self.room.arriving_max {
+        if senders.map(|(_, conn)| conn.begun().min(FRAME_BYTES_FREE)).sum::<usize>() > self.room.arriving_max
+        {
             self.end_all(&"the node is out of memory, and its request has not arrived whole", is_sending);
         }
     }

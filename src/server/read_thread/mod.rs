@@ -121,8 +121,8 @@ impl Readers {
         }
     }
 
-    /// Lets further values be read, as many as suit the memory budget. Every read that a thread has begun wakes the loop,
-    /// so this is called again before the threads could wait for ever.
+    /// Lets further values be read, as many as suit the memory budget. Every read that a thread has begun wakes the
+    /// loop, so this is called again before the threads could wait for ever.
     #[inline]
     pub(crate) fn end_turn(&mut self, budget: Budget) {
         let bytes_max = budget.cap(READ_TURN_BYTES_MAX);
@@ -145,7 +145,10 @@ impl Readers {
     /// Reads a range if all of it is in the page cache. Never blocks, not even to open a file.
     fn read_at_once(&mut self, stretch: &Stretch) -> Option<Bytes> {
         let length = usize::try_from(stretch.length).ok()?;
-        if !self.can_read_at_once || length > READ_AT_ONCE_BYTES_MAX || self.at_once_bytes >= self.turn_bytes_max {
+        if !self.can_read_at_once
+            || length > READ_AT_ONCE_BYTES_MAX
+            || self.at_once_bytes >= self.turn_bytes_max
+        {
             return None;
         }
         self.at_once_bytes += length;

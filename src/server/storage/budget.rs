@@ -25,7 +25,8 @@ impl Meter {
         let buffer_bytes = server.net.buffer_bytes() as u64;
         node.note_memory(process::anonymous_bytes(), buffer_bytes);
         let MemoryFigures { used_bytes, used_bytes_max, pressure, .. } = node.memory_figures();
-        let (buffers, free_bytes) = (budget.under(pressure), (used_bytes_max + buffer_bytes).saturating_sub(used_bytes));
+        let (buffers, free_bytes) =
+            (budget.under(pressure), (used_bytes_max + buffer_bytes).saturating_sub(used_bytes));
         server.net.set_budget(buffers, usize::try_from(free_bytes).unwrap_or(usize::MAX));
         if pressure == Pressure::Last {
             server.net.end_slow_senders();

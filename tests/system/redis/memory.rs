@@ -38,11 +38,14 @@ fn a_full_node_refuses_puts_closes_stuck_readers_is_drained_and_takes_puts_again
     // Together they ask for twelve times the budget.
     let mut stuck: Vec<Client> = (0..50).map(|_| Client::of(&mut cluster.nodes[0])).collect();
     stuck.iter_mut().for_each(|reader| reader.send(&encode(&["GET", "big"]).repeat(32)).unwrap());
-    wait_until("the readers to be closed", || (client.run("CLIENT LIST").text().lines().count() < 10).then_some(()));
+    wait_until("the readers to be closed", || {
+        (client.run("CLIENT LIST").text().lines().count() < 10).then_some(())
+    });
     assert!(metric(&mut cluster, "process_resident_memory_bytes") < 2 * BUDGET_BYTES);
     drop(stuck);
 
-    let replies = pipeline(&mut client, &["LMOVE jobs taken LEFT LEFT", "LPOP jobs", "BRPOP jobs 1", "DEL taken"]);
+    let replies =
+        pipeline(&mut client, &["LMOVE jobs taken LEFT LEFT", "LPOP jobs", "BRPOP jobs 1", "DEL taken"]);
     assert_eq!(replies, ["\"a\"", "\"b\"", r#"["jobs", "c"]"#, "1"]);
     for round in 0..rounds {
         let deletes: Vec<String> = keys(round).map(|key| format!("DEL {key}")).collect();

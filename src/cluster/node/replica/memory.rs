@@ -73,8 +73,10 @@ impl Gauge {
             self.used() >= self.share(percent - slack)
         };
         let holds = |stage: &&Threshold| {
-            let may_go_by_resident = stage.pressure == Pressure::Last || uses(MEMORY_FILLED_PERCENT, stage.pressure);
-            uses(stage.used, stage.pressure) || (may_go_by_resident && now.resident >= self.share(stage.resident))
+            let may_go_by_resident =
+                stage.pressure == Pressure::Last || uses(MEMORY_FILLED_PERCENT, stage.pressure);
+            uses(stage.used, stage.pressure)
+                || (may_go_by_resident && now.resident >= self.share(stage.resident))
         };
         self.pressure = MEMORY_STAGES.iter().rfind(holds).map_or(Pressure::Ample, |stage| stage.pressure);
         if before.min(Pressure::Short) != self.pressure.min(Pressure::Short) {
@@ -174,12 +176,22 @@ mod tests {
 
     #[test]
     fn deleted_keys_make_room_although_the_allocator_keeps_their_memory() {
-        follow(&[(70, 0, 75, Short, 0), (65, 0, 75, Short, 0), (64, 0, 75, Tight, 0), (10, 0, 75, Ample, 50)]);
+        follow(&[
+            (70, 0, 75, Short, 0),
+            (65, 0, 75, Short, 0),
+            (64, 0, 75, Tight, 0),
+            (10, 0, 75, Ample, 50),
+        ]);
     }
 
     #[test]
     fn a_burst_that_stays_resident_keeps_no_put_out_of_a_node_with_few_keys() {
-        follow(&[(10, 0, 15, Ample, 50), (10, 0, 90, Ample, 0), (44, 0, 90, Ample, 0), (45, 0, 90, Tight, 0)]);
+        follow(&[
+            (10, 0, 15, Ample, 50),
+            (10, 0, 90, Ample, 0),
+            (44, 0, 90, Ample, 0),
+            (45, 0, 90, Tight, 0),
+        ]);
     }
 
     #[test]
@@ -201,7 +213,9 @@ mod tests {
 
     #[test]
     fn a_large_node_keeps_a_smaller_share_free() {
-        for (budget_gib, keys_gib, pressure) in [(16, 13, Ample), (16, 15, Last), (256, 225, Ample), (256, 240, Short)] {
+        for (budget_gib, keys_gib, pressure) in
+            [(16, 13, Ample), (16, 15, Last), (256, 225, Ample), (256, 240, Short)]
+        {
             let mut gauge = Gauge::new(Budget { bytes: budget_gib << 30 });
             gauge.look(Reading { keys: keys_gib << 30, resident: keys_gib << 30, ..Reading::default() });
             assert_eq!(gauge.pressure(), pressure, "{keys_gib} of {budget_gib} GiB");

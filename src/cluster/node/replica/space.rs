@@ -203,15 +203,18 @@ impl Replica {
         if self.space.is_full || adds_value && self.space.is_last { Err(Refusal::Full) } else { Ok(()) }
     }
 
-    /// Whether a frame would take memory for long. A change of a stored key takes none, so a pop gets its votes at every
-    /// stage. Neither do the short-lived internal keys of receipts and transactions.
+    /// Whether a frame would take memory for long. A change of a stored key takes none, so a pop gets its votes at
+    /// every stage. Neither do the short-lived internal keys of receipts and transactions.
     #[cold]
     pub(super) fn takes_memory(&self, frame: &Frame, durability: Durability) -> bool {
         let has_value = |entry: &Entry<'_>| entry.envelope.as_ref().is_some_and(|it| !it.is_tombstone());
         frame.entries().filter(has_value).any(|Entry { sector, key, .. }| {
             let is_data = !is_reserved(key) || PageName::of(key).is_some();
             let is_new = !self.engine.has(HashedKey::new((frame.keyspace, sector), key));
-            is_data && (is_new || durability == Durability::Memory || self.planted.is(Mutant::RefusePopsWithoutMemory))
+            is_data
+                && (is_new
+                    || durability == Durability::Memory
+                    || self.planted.is(Mutant::RefusePopsWithoutMemory))
         })
     }
 

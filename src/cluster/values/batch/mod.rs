@@ -278,7 +278,9 @@ fn call_bytes(call: &Call) -> usize {
 /// Whether a command is refused when the disk, the memory or the keyspace is full. A move between lists is not: many
 /// workers take their jobs that way, and could otherwise never drain a full queue.
 pub(super) fn needs_room(call: &Call) -> bool {
-    call.access() != Access::Read && !call.spec.flags.has(Flags::SHRINKS) && !call.spec.flags.has(Flags::MOVES)
+    call.access() != Access::Read
+        && !call.spec.flags.has(Flags::SHRINKS)
+        && !call.spec.flags.has(Flags::MOVES)
 }
 
 /// Runs a batch on its key. Changes to the pages of a large collection are left in the page cache. If [a page was not

@@ -15,9 +15,9 @@ use super::task::{Answers, Next, Task, TaskContext};
 use super::work::Work;
 use bytes::Bytes;
 use gtstore_protocol::limits::REDIS_RETRY_MS;
+use gtstore_protocol::wire::client::Action;
 use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::Call;
-use gtstore_protocol::wire::client::Action;
 use gtstore_values::reply::Reply;
 use gtstore_values::table::Flags;
 

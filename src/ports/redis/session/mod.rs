@@ -369,7 +369,8 @@ impl Sessions {
         let mut cx = Context { now, host, session, others: &mut self.sessions, shared: &mut self.shared };
         let wake_at = serve::serve(&mut cx).into_iter().chain(cx.session.cork(now.mono)).min();
         let held = cx.session.held();
-        let holds_much = held > 4 * FRAME_BYTES_FREE || (is_packed && cx.session.decoder.held() > REDIS_SPARED_BYTES);
+        let holds_much =
+            held > 4 * FRAME_BYTES_FREE || (is_packed && cx.session.decoder.held() > REDIS_SPARED_BYTES);
         if is_crowded && holds_much && held > cx.session.counted_bytes {
             serve::refuse(&mut cx, Fault::NoRoom);
         }
