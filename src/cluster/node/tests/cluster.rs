@@ -53,7 +53,7 @@ pub(super) enum Kind {
 type Label = (Kind, u32, u32);
 
 pub(super) struct Host {
-    node: Node,
+    pub(super) node: Node,
     disk: SimDisk,
     writer: LogWriter,
     boot_id: u64,
