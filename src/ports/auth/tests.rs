@@ -102,7 +102,8 @@ impl Bench {
     /// Issues a session token (ticket) for the connection's login, and returns the HTTP header that presents it.
     fn ticket(&mut self, number: u128) -> String {
         let (ticket, header) = issued(number, RIGHT);
-        self.auth.open_ticket(self.now.mono, CONN, ticket);
+        let user = self.auth.caller(CONN).unwrap().user().map_or(0, |user| user.id);
+        self.auth.open_ticket(self.now.mono, CONN, SharedTicket { user, ..ticket });
         header
     }
 
