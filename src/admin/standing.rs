@@ -79,7 +79,11 @@ pub fn advice(status: &ClusterStatus, names: &Names) -> Option<String> {
         )
     });
     let dead = status.nodes.iter().find(|node| node.health == Health::Down && node.sectors.0 > 0);
-    let new = status.nodes.iter().find(|node| node.state == MemberState::Joining && node.sectors.0 == 0);
+    // A node at another member's address is meant to succeed that one and no other, as a finding says.
+    let has_own_addr =
+        |node: &&NodeStatus| status.nodes.iter().all(|it| it.node == node.node || it.addr != node.addr);
+    let is_empty = |node: &&NodeStatus| node.state == MemberState::Joining && node.sectors.0 == 0;
+    let new = status.nodes.iter().filter(is_empty).find(has_own_addr);
     let successor = dead.zip(new).filter(|_| status.moving == 0).map(|(dead, new)| {
         let (dead, new) = (names.word(dead.node), names.word(new.node));
         format!(
@@ -121,5 +125,19 @@ mod tests {
         let said = advice(&status(others.to_vec()), &Names::default()).unwrap();
         assert!(said.starts_with("Waiting: node 4, 5: owns nothing"), "{said}");
         assert!(said.contains("\nEvicted: node 2: it cannot rejoin"), "{said}");
+    }
+
+    #[test]
+    fn a_successor_is_not_offered_the_place_of_another_dead_node() {
+        let dead = |id| NodeStatus { health: Health::Down, sectors: (4, 1), ..node(id, MemberState::Normal) };
+        let said = |addr: &str| {
+            let new = NodeStatus { addr: addr.to_owned(), ..node(3, MemberState::Joining) };
+            advice(
+                &ClusterStatus { nodes: vec![dead(1), dead(2), new], ..ClusterStatus::default() },
+                &Names::default(),
+            )
+        };
+        assert!(said("n3:1").unwrap().contains("cluster replace 1 3 --apply"));
+        assert_eq!(said("n2:1"), None);
     }
 }

@@ -234,7 +234,7 @@ fn wait_for_start(store: &mut Store) -> CommandResult {
             break;
         }
         if is_late && !std::mem::replace(&mut has_told, true) {
-            console::say(format_args!("waiting: {error}"));
+            console::say("waiting: the managers have not found each other yet");
         }
         interrupt::sleep(Duration::from_millis(50))?;
     }

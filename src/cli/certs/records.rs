@@ -101,7 +101,16 @@ pub(crate) fn new_invitation(store: &mut Store, asked: &Invite) -> Result<Invita
         Some(count) => CertsRequest::InviteNodes { digest, terms, within_ms, count },
         None => CertsRequest::Invite { digest, terms, within_ms },
     };
-    ask(store, request)?;
+    ask(store, request).map_err(|failure| {
+        if asked.is_standing && failure.text.contains("the request cannot be read") {
+            Failure::new(
+                Exit::Conflict,
+                "a standing invitation needs level 11: see 'gtstore help cluster upgrade'",
+            )
+        } else {
+            failure
+        }
+    })?;
     Ok(invitation)
 }
 
