@@ -31,6 +31,7 @@ use crate::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Ticket};
 use bytes::Bytes;
 use gtstore_protocol::limits::PREFETCHED_KEYS;
 use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Dot, Instant, Key, Now, Shard, WallMs};
@@ -54,6 +55,8 @@ const MOVES_PER_TURN: usize = 1000;
 /// into garbage by itself. It allows three such records per stored key; a steady stream of short-lived keys needs one
 /// or two.
 const FORGOTTEN_TIMES_WHILE_SHRINKING: u64 = 3 * KEYS_PER_FORGOTTEN;
+/// The number by which that limit is divided while the node refuses puts for lack of memory.
+const FORGOTTEN_PART_WITHOUT_MEMORY: u64 = 4;
 /// The most segments removed per manifest update, so that removal does not stall the log for long.
 const REMOVED_AT_ONCE: usize = 8;
 
@@ -74,6 +77,8 @@ pub(crate) struct Compaction {
     free: Option<u64>,
     /// Whether a write has failed for lack of space and is still waiting. This overrides `free`.
     is_full: bool,
+    /// How close the node is to its memory budget.
+    pressure: Pressure,
 }
 
 impl Compaction {
@@ -225,7 +230,20 @@ impl Engine {
     }
 
     fn has_too_many_forgotten(&self, times: u64) -> bool {
-        self.valueless.are_too_many(self.index.size().0, times, self.settings.garbage_bytes)
+        let keys = self.index.size().0;
+        match self.compaction.pressure {
+            Pressure::Ample => self.valueless.are_too_many(keys, times, self.settings.garbage_bytes),
+            Pressure::Tight => self.valueless.are_too_many(keys, 1, 0),
+            Pressure::Short | Pressure::Scarce | Pressure::Last => {
+                self.valueless.are_too_many(keys / FORGOTTEN_PART_WITHOUT_MEMORY, 1, 0)
+            }
+        }
+    }
+
+    /// Tells how close the node is to its memory budget. Under pressure, forgotten keys are compacted away sooner,
+    /// because a deleted key takes memory until then.
+    pub fn set_pressure(&mut self, pressure: Pressure) {
+        self.compaction.pressure = pressure;
     }
 
     /// Seals the open segment if it is mostly garbage and the disk is nearly full, or if it is the only segment and

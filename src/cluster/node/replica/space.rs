@@ -121,6 +121,7 @@ impl Replica {
         let buffers = held.buffer_bytes + buffer_bytes;
         self.memory.look(Reading { keys: held.index_bytes, cache: held.cache_bytes, buffers, resident });
         self.engine.set_cache_bytes(self.memory.cache_bytes_max().min(cache_bytes));
+        self.engine.set_pressure(self.pressure());
     }
 
     pub fn pressure(&self) -> Pressure {
