@@ -1,8 +1,8 @@
 //! The limits and intervals of connections, each with its reason.
 
 use gtstore_protocol::limits::{
-    CLIENT_REQUESTS_PER_TURN, HTTP_BYTES_MAX, LARGE_VALUE_BYTES_DEFAULT, MEMBERS_MAX, OPEN_SEGMENTS_MAX,
-    PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN, VALUE_BYTES_MAX,
+    CLIENT_REQUESTS_PER_TURN, HTTP_BYTES_MAX, MEMBERS_MAX, OPEN_SEGMENTS_MAX, PEER_BODY_BYTES_MAX,
+    READ_BYTES_PER_TURN, VALUE_BYTES_MAX,
 };
 use std::time::Duration;
 
@@ -44,9 +44,6 @@ pub(crate) const ARRIVING_BYTES_MAX: usize = 256 << 20;
 /// are not read from, and very slow readers are disconnected. Above the cap, the client with the largest backlog is
 /// disconnected.
 pub(crate) const UNREAD_BYTES_MAX: usize = 512 << 20;
-/// Where a small budget has lowered that cap, clients that read may exceed it. They may take half of the free memory,
-/// and at least this much: one large reply, beside a few others.
-pub(crate) const READERS_BYTES_MIN: usize = LARGE_VALUE_BYTES_DEFAULT + (2 << 20);
 /// A client counts as reading for this long after it has read [`UNREAD_BYTES_MIN`].
 pub(crate) const READS_FOR: Duration = Duration::from_secs(1);
 /// Most bytes of empty buffers that all clients' connections keep for reuse. Each may keep an equal share.

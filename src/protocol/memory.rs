@@ -42,6 +42,15 @@ pub struct MemoryFigures {
     pub pressure: Pressure,
 }
 
+/// What the buffers of a node's clients may take until the next reading of its memory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Allowance {
+    /// The budget by which they are capped.
+    pub buffers: Budget,
+    /// The bytes of unread replies up to which a client that reads is not closed, whatever the cap.
+    pub readers_bytes: u64,
+}
+
 impl Default for Budget {
     fn default() -> Self {
         Self { bytes: u64::MAX }

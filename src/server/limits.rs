@@ -12,6 +12,11 @@ pub(crate) const READ_TURN_BYTES_MAX: usize = 64 << 20;
 
 /// The smallest memory budget that can be set. The program, its tables and a password's hash take half of it.
 pub(crate) const BUDGET_BYTES_MIN: u64 = 64 << 20;
+/// Below this limit on its memory, a node has its allocator map large blocks separately. That costs page faults, which
+/// a node with room for some tens of MiB of freed blocks need not pay.
+pub(crate) const TUNED_BELOW_BYTES: u64 = 1 << 30;
+/// The smallest block that is then mapped separately. It is the size with which glibc begins.
+pub(crate) const MAPPED_BYTES_MIN: usize = 128 << 10;
 /// The pause between two readings of a node's memory is one millisecond for this many bytes of its budget. A flood of
 /// 1 GB/s then takes a sixteenth of the budget between two readings.
 pub(crate) const MEMORY_LOOK_BYTES_PER_MS: u64 = 16 << 20;

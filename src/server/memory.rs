@@ -4,10 +4,12 @@
 //! `cgroup-v1/memory.rst` describe the files, and cgroups(7) the lines of `/proc/self/cgroup`.
 
 use crate::args::size;
-use crate::limits::BUDGET_BYTES_MIN;
+use crate::limits::{BUDGET_BYTES_MIN, MAPPED_BYTES_MIN, TUNED_BELOW_BYTES};
 use gtstore_protocol::memory::Budget;
-use std::fs;
-use std::path::Path;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs};
 
 /// Assumed when the OS reports nothing.
 const MEMORY_BYTES_DEFAULT: u64 = 1 << 30;
@@ -24,6 +26,28 @@ pub(crate) fn check_budget(text: &str) -> Result<String, String> {
 pub(crate) fn budget(setting: Option<&str>) -> Budget {
     let limit = memory_bytes();
     Budget { bytes: setting.and_then(|text| budget_within(text, limit).ok()).unwrap_or(limit) }
+}
+
+/// Under a small limit, replaces this process by one whose allocator returns large blocks to the system at once. By
+/// default glibc keeps ever larger ones, up to 32 MiB each, and it reads the setting only when a program starts. Call
+/// this first in `main`.
+pub(crate) fn tune_allocator() {
+    // The mark ends the repetition even where the loader removes the allocator's settings.
+    const MARK: &str = "_GTSTORE_TUNED";
+    const MAPPED_FROM: &str = "MALLOC_MMAP_THRESHOLD_";
+    let is_tuned = [MARK, MAPPED_FROM].iter().any(|name| env::var_os(name).is_some());
+    if !cfg!(target_env = "gnu") || is_tuned || memory_bytes() >= TUNED_BELOW_BYTES {
+        return;
+    }
+    // If the program was started through its loader, the path is the loader's.
+    let is_own =
+        |path: &PathBuf| path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"gtstore"));
+    let mut args = env::args_os();
+    let (Some(program), Some(name)) = (env::current_exe().ok().filter(is_own), args.next()) else { return };
+    let mut command = Command::new(program);
+    command.arg0(name).args(args).env(MARK, "1").env(MAPPED_FROM, MAPPED_BYTES_MIN.to_string());
+    // If this fails, the node runs with the allocator as it is.
+    let _ = command.exec();
 }
 
 /// The bytes that a size or a percentage of `limit` stands for. They are never more than `limit`.

@@ -76,7 +76,7 @@ use gtstore_access::AccessList;
 use gtstore_access::copy::NodeCopy;
 use gtstore_engine::{Engine, Storage};
 use gtstore_protocol::machine::Machine;
-use gtstore_protocol::memory::{Budget, MemoryFigures, Pressure};
+use gtstore_protocol::memory::{Allowance, Budget, Pressure};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{Epoch, Fence, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
@@ -172,23 +172,19 @@ impl Node {
     }
 
     /// Takes a reading of the process's anonymous memory, which is 0 if unknown, and of its connections' buffers. The
-    /// node fits its cache to it, and refuses what has no room.
-    pub fn note_memory(&mut self, resident_bytes: u64, buffer_bytes: u64) {
+    /// node fits its cache to it, and refuses what has no room. Returns what the buffers may take.
+    pub fn note_memory(&mut self, resident_bytes: u64, buffer_bytes: u64) -> Allowance {
         self.env.replica.note_memory(resident_bytes, buffer_bytes, self.env.base.options.cache_bytes as u64);
-        let room = self.budget().under(self.memory_pressure()).bytes / REPLIES_BUDGET_PART;
+        let allowance = self.env.replica.allowance();
+        let room = allowance.buffers.bytes / REPLIES_BUDGET_PART;
         self.env.base.reply_room = usize::try_from(room).unwrap_or(usize::MAX);
+        allowance
     }
 
     /// Whether requests wait for the next [reading](Self::note_memory).
     #[must_use]
     pub fn awaits_reading(&self) -> bool {
         self.env.base.reply_room == 0
-    }
-
-    /// The node's memory at the last [reading](Self::note_memory).
-    #[must_use]
-    pub fn memory_figures(&self) -> MemoryFigures {
-        self.env.replica.memory_figures()
     }
 
     /// The memory that the node may use.

@@ -57,12 +57,18 @@ pub(crate) const MEMORY_FILLED_PERCENT: u64 = 65;
 pub(crate) const MEMORY_HYSTERESIS_PERCENT: u64 = 5;
 /// Between two readings of the memory, a leader builds replies of the budget divided by this number.
 pub(crate) const REPLIES_BUDGET_PART: u64 = 32;
-/// A call that holds this many bytes from the disk needs a place to go on. More than a value, so a get never does.
+/// A call that holds this many bytes from the disk needs a place to read more.
 pub(crate) const GATHERER_BYTES_MIN: usize = 2 << 20;
 /// There is one such place, and another for each this many bytes of the budget. A call may gather 16 MiB of pages.
 pub(crate) const GATHERER_BUDGET_BYTES: u64 = 256 << 20;
 /// The share of the memory budget that the cache may fill up to. It is gone well before puts are refused.
 pub(crate) const CACHE_PERCENT_MAX: u64 = 65;
+/// The resident memory from which the cache grows no further, in percent.
+pub(crate) const CACHE_RESIDENT_PERCENT_MAX: u64 = 70;
+/// The share up to which the cache may grow even then, because the process may never shrink again.
+pub(crate) const CACHE_PERCENT_MIN: u64 = 6;
+/// The unread replies that clients may have while they read, also on a full node: one large reply beside a few others.
+pub(crate) const READERS_BYTES_MIN: u64 = 10 << 20;
 /// Most write ids that a node remembers, as coordinator or replica. They let it deduplicate a repeated request,
 /// and recognise a late first attempt whose retry already ran elsewhere. At 100,000 writes a second this covers
 /// 2.6 seconds, more than the default timeout. The table grows on demand, to about 25 MiB.

@@ -17,11 +17,11 @@
 use super::conn::{Arriving, Conn};
 use super::{Net, lookup, now_if_due};
 use crate::limits::{
-    ARRIVING_BYTES_MAX, KEPT_BYTES_MAX, READERS_BYTES_MIN, READS_FOR, SENDER_SPARED_BYTES, UNREAD_BYTES_MAX,
-    UNREAD_BYTES_MIN, UNREAD_TIMEOUT,
+    ARRIVING_BYTES_MAX, KEPT_BYTES_MAX, READS_FOR, SENDER_SPARED_BYTES, UNREAD_BYTES_MAX, UNREAD_BYTES_MIN,
+    UNREAD_TIMEOUT,
 };
 use gtstore_protocol::limits::{FRAME_BYTES_FREE, FRAME_TIMEOUT};
-use gtstore_protocol::memory::Budget;
+use gtstore_protocol::memory::{Allowance, Budget};
 use gtstore_protocol::types::ConnId;
 use std::time::{Duration, Instant};
 
@@ -115,9 +115,8 @@ impl Room {
 
 impl Net {
     /// Lowers the caps on buffers to suit a memory budget. The next flush closes the clients that are over them.
-    /// `free_bytes` is what the buffers could take before the node would refuse puts.
-    pub fn set_budget(&mut self, budget: Budget, free_bytes: usize) {
-        self.room.readers_max = (free_bytes / 2).clamp(READERS_BYTES_MIN, UNREAD_BYTES_MAX);
+    pub fn set_budget(&mut self, Allowance { buffers: budget, readers_bytes }: Allowance) {
+        self.room.readers_max = usize::try_from(readers_bytes).unwrap_or(usize::MAX).min(UNREAD_BYTES_MAX);
         // A connection has two buffers, one of which a Redis session may hold.
         self.room.kept_max = budget.cap(KEPT_BYTES_MAX) / (2 * self.conns.len()).max(1);
         if std::mem::replace(&mut self.room.budget, budget) != budget {

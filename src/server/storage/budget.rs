@@ -4,7 +4,7 @@ use crate::limits::{MEMORY_LOOK_BYTES_PER_MS, MEMORY_LOOK_MS};
 use crate::process;
 use crate::server::Server;
 use gtstore_node::Node;
-use gtstore_protocol::memory::{MemoryFigures, Pressure};
+use gtstore_protocol::memory::{Allowance, Pressure};
 use gtstore_protocol::types::Instant;
 
 /// Takes readings in the turns of the event loop. It needs no timer, because memory grows only while the loop turns.
@@ -14,24 +14,20 @@ pub(super) struct Meter {
 }
 
 impl Meter {
-    /// Takes a reading if one is due. Returns whether it did.
-    pub(super) fn look(&mut self, server: &mut Server, node: &mut Node) -> bool {
+    /// Takes a reading if one is due. Returns what buffers may then take.
+    pub(super) fn look(&mut self, server: &mut Server, node: &mut Node) -> Option<Allowance> {
         if server.now.mono < self.look_at && !node.awaits_reading() {
-            return false;
+            return None;
         }
         let (budget, (least_ms, most_ms)) = (node.budget(), MEMORY_LOOK_MS);
         let pause_ms = (budget.bytes / MEMORY_LOOK_BYTES_PER_MS).clamp(least_ms, most_ms);
         self.look_at = server.now.mono.after_ms(pause_ms);
-        let buffer_bytes = server.net.buffer_bytes() as u64;
-        node.note_memory(process::anonymous_bytes(), buffer_bytes);
-        let MemoryFigures { used_bytes, used_bytes_max, pressure, .. } = node.memory_figures();
-        let (buffers, free_bytes) =
-            (budget.under(pressure), (used_bytes_max + buffer_bytes).saturating_sub(used_bytes));
-        server.net.set_budget(buffers, usize::try_from(free_bytes).unwrap_or(usize::MAX));
-        if pressure == Pressure::Last {
+        let allowance = node.note_memory(process::anonymous_bytes(), server.net.buffer_bytes() as u64);
+        server.net.set_budget(allowance);
+        if node.memory_pressure() == Pressure::Last {
             server.net.end_slow_senders();
         }
-        server.service.set_budget(buffers);
-        true
+        server.service.set_budget(allowance.buffers);
+        Some(allowance)
     }
 }

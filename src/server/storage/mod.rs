@@ -67,6 +67,7 @@ pub const NAME: &str = shared::Server::Node.name();
 /// Runs a storage node until it is stopped, or inspects a data directory. `args` excludes the program's name.
 #[must_use]
 pub fn main(args: &[String]) -> ExitCode {
+    crate::memory::tune_allocator();
     crate::process::end_at_signals();
     let (mut settings, values) = match shared::read::<Settings>(args) {
         Ok(read) => read,
@@ -185,8 +186,8 @@ impl Driver for Process<'_> {
             server.set_managers(&addrs);
             self.links.set_managers(addrs);
         }
-        if self.meter.look(server, &mut self.node) {
-            self.relays.budget = self.node.budget().under(self.node.memory_pressure());
+        if let Some(allowance) = self.meter.look(server, &mut self.node) {
+            self.relays.budget = allowance.buffers;
             self.links.limit_queues(self.node.budget(), self.node.memory_pressure());
         }
         self.readers.end_turn(self.node.budget());

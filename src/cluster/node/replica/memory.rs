@@ -4,14 +4,15 @@
 //! besides its cache: what the engine and the connections count, and an estimate of the rest. *Resident* memory is what
 //! the kernel counts. The allocator keeps freed memory for its next use, so resident memory may stay at its peak for
 //! ever. A node with few keys must not go on refusing puts after such a peak. So the estimate is capped, and resident
-//! memory decides only on a well filled node, or at the last stage.
+//! memory refuses puts only on a well filled node, or at the last stage.
 
 use crate::limits::{
-    CACHE_PERCENT_MAX, MEMORY_FILLED_PERCENT, MEMORY_HYSTERESIS_PERCENT, MEMORY_MARGIN_PART, MEMORY_STAGES,
-    MEMORY_UNCOUNTED_PERCENT_MAX, MEMORY_UNSEEN_BYTES,
+    CACHE_PERCENT_MAX, CACHE_PERCENT_MIN, CACHE_RESIDENT_PERCENT_MAX, MEMORY_FILLED_PERCENT,
+    MEMORY_HYSTERESIS_PERCENT, MEMORY_MARGIN_PART, MEMORY_STAGES, MEMORY_UNCOUNTED_PERCENT_MAX,
+    MEMORY_UNSEEN_BYTES, READERS_BYTES_MIN,
 };
 use gtstore_protocol::limits::BUDGET_BYTES_AMPLE;
-use gtstore_protocol::memory::{Budget, MemoryFigures, Pressure};
+use gtstore_protocol::memory::{Allowance, Budget, MemoryFigures, Pressure};
 use gtstore_protocol::text::human_bytes;
 
 /// The shares of the budget, in percent, from which a pressure holds. Either one is enough.
@@ -90,7 +91,24 @@ impl Gauge {
 
     /// The most bytes that the cache may have now.
     pub(super) fn cache_bytes_max(&self) -> u64 {
-        self.share(CACHE_PERCENT_MAX).saturating_sub(self.last.keys + self.last.buffers + self.uncounted)
+        let Reading { keys, cache, buffers, resident } = self.last;
+        let by_use = self.share(CACHE_PERCENT_MAX).saturating_sub(keys + buffers + self.uncounted);
+        // Freed memory may be in pieces that are too small for the cache, which would then make the process grow.
+        let by_resident = cache + self.share(CACHE_RESIDENT_PERCENT_MAX).saturating_sub(resident);
+        by_use.min(by_resident.max(self.margin(CACHE_PERCENT_MIN)))
+    }
+
+    /// What buffers may take. A large one may not fit into freed memory, so resident memory always counts here.
+    pub(super) fn allowance(&self) -> Allowance {
+        let [_, short, scarce, _] = MEMORY_STAGES;
+        let Reading { buffers, resident, .. } = self.last;
+        let by_use = (self.share(short.used) + buffers).saturating_sub(self.used());
+        let free = by_use.min((self.share(short.resident) + buffers).saturating_sub(resident));
+        let stage = MEMORY_STAGES.iter().rfind(|stage| resident >= self.share(stage.resident));
+        let by_resident = stage.map_or(Pressure::Ample, |stage| stage.pressure);
+        let readers_bytes =
+            if by_resident >= scarce.pressure { 0 } else { (free / 2).max(READERS_BYTES_MIN) };
+        Allowance { buffers: self.budget.under(self.pressure.max(by_resident)), readers_bytes }
     }
 
     pub(super) fn figures(&self) -> MemoryFigures {
@@ -176,12 +194,7 @@ mod tests {
 
     #[test]
     fn deleted_keys_make_room_although_the_allocator_keeps_their_memory() {
-        follow(&[
-            (70, 0, 75, Short, 0),
-            (65, 0, 75, Short, 0),
-            (64, 0, 75, Tight, 0),
-            (10, 0, 75, Ample, 50),
-        ]);
+        follow(&[(70, 0, 75, Short, 0), (65, 0, 75, Short, 0), (64, 0, 75, Tight, 0), (10, 0, 75, Ample, 6)]);
     }
 
     #[test]
@@ -203,12 +216,28 @@ mod tests {
     fn freed_memory_that_is_not_used_again_brings_the_refusal_forward_until_keys_are_deleted() {
         follow(&[
             (50, 0, 50, Ample, 15),
-            (25, 0, 50, Ample, 40),
+            (25, 0, 50, Ample, 20),
             (60, 0, 85, Tight, 5),
             (65, 0, 88, Short, 0),
             (59, 0, 88, Tight, 6),
-            (10, 0, 88, Ample, 55),
+            (10, 0, 88, Ample, 6),
         ]);
+    }
+
+    #[test]
+    fn readers_get_half_of_what_is_neither_used_nor_resident() {
+        for (keys, resident, readers, part) in
+            [(15, 15, 30, 1), (15, 45, 20, 1), (70, 70, 10, 2), (15, 90, 0, 8)]
+        {
+            let mut gauge = Gauge::new(Budget { bytes: 100 * PERCENT + MEMORY_UNSEEN_BYTES });
+            gauge.look(Reading { keys: keys * PERCENT, resident: resident * PERCENT, ..Reading::default() });
+            let buffers = Budget { bytes: gauge.budget.bytes / part };
+            assert_eq!(
+                gauge.allowance(),
+                Allowance { buffers, readers_bytes: readers * PERCENT },
+                "{resident} %"
+            );
+        }
     }
 
     #[test]

@@ -16,7 +16,7 @@ use super::Replica;
 use super::memory::Reading;
 use gtstore_engine::{DiskEvent, HashedKey};
 use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
-use gtstore_protocol::memory::{Budget, MemoryFigures, Pressure};
+use gtstore_protocol::memory::{Allowance, Budget, MemoryFigures, Pressure};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Dot, Room, WallMs};
@@ -122,6 +122,10 @@ impl Replica {
         self.memory.look(Reading { keys: held.index_bytes, cache: held.cache_bytes, buffers, resident });
         self.engine.set_cache_bytes(self.memory.cache_bytes_max().min(cache_bytes));
         self.engine.set_pressure(self.pressure());
+    }
+
+    pub fn allowance(&self) -> Allowance {
+        self.memory.allowance()
     }
 
     pub fn pressure(&self) -> Pressure {

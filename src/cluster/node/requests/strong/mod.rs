@@ -400,6 +400,7 @@ impl Strong {
             Ok(Needs::Nothing) => {
                 self.stepped.extend(self.jobs.remove(id).and_then(|job| job.answer(None, env)));
             }
+            Err(Later::Disk) if !self.pacing.may_gather(job, env) => self.put_off(id, Later::Pause, env),
             Err(later) => self.put_off(id, later, env),
         }
         if std::mem::take(&mut self.leader.claims.has_freed) {

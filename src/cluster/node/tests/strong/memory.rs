@@ -18,7 +18,7 @@ impl Cluster {
 
     /// Has these nodes use a share of their budget, and lets their peers hear of it.
     fn fill(&mut self, nodes: &[u32], percent: u64) {
-        nodes.iter().for_each(|&id| self.host(id).node.note_memory(0, BUDGET.bytes / 100 * percent));
+        nodes.iter().for_each(|&id| _ = self.host(id).node.note_memory(0, BUDGET.bytes / 100 * percent));
         self.pass(2000);
     }
 

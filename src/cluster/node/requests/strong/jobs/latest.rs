@@ -20,6 +20,8 @@ pub struct Reads {
     pub wanted: Vec<Wanted>,
     /// Whether a disk read has failed. The register is then fetched from another owner.
     pub is_disk_failing: bool,
+    /// Whether the job reads so much that it [needs a place](super::pacing) before it begins again.
+    pub needs_place: bool,
 }
 
 /// Why a register was not read.

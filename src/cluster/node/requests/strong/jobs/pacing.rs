@@ -6,6 +6,7 @@
 use super::call::Outcome;
 use super::ids::JobId;
 use super::job::{Job, Work};
+use super::latest::Reads;
 use crate::env::Env;
 use crate::limits::{GATHERER_BUDGET_BYTES, GATHERER_BYTES_MIN};
 use gtstore_protocol::types::Instant;
@@ -22,12 +23,22 @@ impl Pacing {
     /// Whether a job must wait before it runs.
     #[inline]
     pub fn holds_back(&mut self, job: &Job, env: &Env) -> bool {
-        match &job.work {
-            Work::Call(_) if job.reads.loaded.is_empty() => env.base.reply_room == 0,
-            // What the disk has delivered takes memory until its job has run, so that job does not wait for a reading.
-            Work::Call(call) => !self.may_gather(job, call.expiry(), env),
-            Work::Step(_) | Work::Rewrite(_) | Work::Reclaim(..) => false,
+        let Work::Call(call) = &job.work else { return false };
+        // What the disk has delivered takes memory until its job has run, so that job never waits here.
+        job.reads.loaded.is_empty()
+            && (env.base.reply_room == 0
+                || (job.reads.needs_place && !self.take_place(job.id, call.expiry(), env)))
+    }
+
+    /// Whether a job that lacks values may wait for the disk. If not, it has dropped what it had, and must pause.
+    pub fn may_gather(&mut self, job: &mut Job, env: &Env) -> bool {
+        let Work::Call(call) = &job.work else { return true };
+        let bytes: usize = job.reads.loaded.values().map(|value| value.len()).sum();
+        if bytes < GATHERER_BYTES_MIN || self.take_place(job.id, call.expiry(), env) {
+            return true;
         }
+        job.reads = Reads { needs_place: true, ..Reads::default() };
+        false
     }
 
     /// Counts the reply of a job that has run to its end.
@@ -45,15 +56,11 @@ impl Pacing {
         }
     }
 
-    fn may_gather(&mut self, job: &Job, deadline: Instant, env: &Env) -> bool {
-        let bytes: usize = job.reads.loaded.values().map(|value| value.len()).sum();
-        if bytes < GATHERER_BYTES_MIN || self.gatherers.contains_key(&job.id) {
-            return true;
-        }
-        self.gatherers.retain(|_, deadline| *deadline > env.now());
+    fn take_place(&mut self, job: JobId, deadline: Instant, env: &Env) -> bool {
+        self.gatherers.retain(|&other, deadline| other != job && *deadline > env.now());
         let has_room = self.gatherers.len() as u64 <= env.base.options.budget.bytes / GATHERER_BUDGET_BYTES;
         if has_room {
-            self.gatherers.insert(job.id, deadline);
+            self.gatherers.insert(job, deadline);
         }
         has_room
     }
