@@ -87,7 +87,7 @@ pub const CATCHES: &[Catch] = &[
     bug(TakeAnyContext, Eventual, 0, ""),
     bug(TrustFailedSync, Eventual, 0, ""),
     bug(KeepStopMark, Eventual, 14, ""),
-    bug(DoubtKilledStart, Eventual, 0, "killed while it started"),
+    bug(DoubtKilledStart, Eventual, 2, "killed while it started"),
     bug(SkipAntiEntropy, Eventual, 0, ""),
     bug(TrustOwnClock, Eventual, 7, ""),
     bug(CumulativeAck, Eventual, 1, ""),
