@@ -155,16 +155,16 @@ impl Node {
         self.report_departure();
     }
 
-    /// The peers that do not answer. Between a new member and its peers, one that has yet to answer counts too. The
-    /// manager can then take a single report as proof that the two hear each other.
+    /// The peers that do not answer. Between a joining member and its peers, one that has yet to answer counts too.
+    /// The manager can then take a single report as proof that the two hear each other.
     ///
-    /// A new member lists itself while its disk is stalled or its memory is short, which its vitals do not show.
+    /// A joining member lists itself while its disk is stalled or its memory is short, which its vitals do not show.
     fn silent_nodes(&self) -> Vec<NodeId> {
         let (peers, me) = (&self.env.peers, self.env.me());
         let table = self.table().filter(|table| table.is_serving() && table.level >= Level::ELEVEN);
         let is_new = |node: NodeId| {
             let member = table.and_then(|table| table.members.get(&node));
-            member.is_some_and(|member| matches!(member.state, MemberState::Joining | MemberState::Waiting))
+            member.is_some_and(|member| member.state == MemberState::Joining)
         };
         let is_silent = |&peer: &NodeId| {
             peers.health(peer) > Health::Suspected || (peers.is_awaited(peer) && (is_new(me) || is_new(peer)))

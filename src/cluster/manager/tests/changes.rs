@@ -13,9 +13,9 @@ use gtstore_protocol::wire::manager::{Arrived, NodeToManager};
 fn a_plan_for_a_dead_node_has_what_is_rebuilt_when_present_moves_are_over() {
     let mut bench = Bench::new(4);
     let held = bench.manager.table().loads()[&NodeId(2)].0;
-    bench.die(2);
-    // A new node is given sectors by the live ones.
+    // The node dies while a new one is being given sectors.
     bench.join(5);
+    bench.die(2);
     bench.pass(5_000);
     let moving = bench.manager.table().moves();
     assert!(moving > 0 && moving < held);
