@@ -559,7 +559,7 @@ fn a_lost_majority_is_reported_although_no_manager_has_recorded_it() {
     assert_eq!(
         headline(&seen),
         "Unavailable: the strong keys of keyspace locks are refused in the one sector: most of their copies were \
-         lost, at nodes 2, 3; 'gtstore keyspace accept-loss' needs the manager."
+         lost, at nodes n2-1, n3-1; 'gtstore keyspace accept-loss' needs the manager."
     );
 }
 
