@@ -68,6 +68,7 @@ fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running
     };
     process.writer = LogWriter::new(planted);
     let undisturbed = kill_starts(&mut process.disk, &options);
+    process.had_killed_starts = undisturbed.is_some();
     let machine = Node::open(&mut process.disk, options)?;
     if undisturbed.is_some_and(|may_lack| may_lack != machine.may_lack_unsynced()) {
         let outcome = if machine.may_lack_unsynced() { "lost its vote" } else { "forgotten a loss" };

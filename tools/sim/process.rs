@@ -114,6 +114,8 @@ pub(super) struct Process {
     pub(super) sync_fails: bool,
     /// A failed sync lost data, and the process has not restarted yet.
     pub(super) has_dropped: bool,
+    /// Whether other starts were killed just before the node's latest one.
+    pub(super) had_killed_starts: bool,
     /// Syncs are slow until this time.
     pub(super) disk_slow_until: u64,
     /// If set, every sync takes this many microseconds instead of a random time.
