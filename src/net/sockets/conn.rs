@@ -401,6 +401,10 @@ impl Conn {
                 return Ok(());
             }
         }
+        if !self.queue.is_empty() {
+            // A backlog may stay for long, and only its length counts against the cap.
+            self.writer.shrink_to_fit();
+        }
         self.writer.take(|chunk| {
             self.queue_bytes += chunk.len();
             self.queue.push_back(chunk);

@@ -188,6 +188,11 @@ impl Writer {
         self.shared_bytes = 0;
     }
 
+    /// Frees the part of the buffer that is not written to.
+    pub fn shrink_to_fit(&mut self) {
+        self.plain.shrink_to_fit();
+    }
+
     /// Frees the buffer if it is empty, and larger than `bytes_max`.
     #[inline]
     pub fn release_above(&mut self, bytes_max: usize) {
