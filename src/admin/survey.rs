@@ -328,9 +328,10 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// The member that answers at a node's address. A process that has not joined yet may be the node itself.
+    /// The later member that answers at a node's address. A process that has not joined yet has the id 0, and may be
+    /// the node itself. An earlier member is a predecessor whose directory has returned.
     pub(super) fn successor(&self, node: NodeId) -> Option<NodeId> {
-        self.replaced.get(&node).copied().filter(|&other| other != NodeId(0))
+        self.replaced.get(&node).copied().filter(|&other| other > node)
     }
 }
 
