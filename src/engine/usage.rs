@@ -27,8 +27,8 @@ pub struct Figures {
 /// The memory that an engine has allocated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct MemoryUse {
-    /// What cannot be evicted: live and dead keys, hints, the keys that the log still lists as removed, and the values of
-    /// memory-only keyspaces.
+    /// What cannot be evicted: live and dead keys, hints, the keys that the log still lists as removed, and the values
+    /// of memory-only keyspaces.
     pub index_bytes: u64,
     /// Cached values, which are also in the log.
     pub cache_bytes: u64,

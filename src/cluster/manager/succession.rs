@@ -2,8 +2,8 @@
 //!
 //! The successor is a new member, so it inherits no vote. The dead member is evicted, and the planner gives its sectors
 //! to the successor, which is the member that lacks them. The old directory may be intact and merely not mounted. So
-//! this happens only if that directory can hold no acknowledged write that the live owners lack. Otherwise the successor
-//! owns nothing until the directory is back or an operator decides.
+//! this happens only if that directory can hold no acknowledged write that the live owners lack. Otherwise the
+//! successor owns nothing until the directory is back or an operator decides.
 
 use super::Manager;
 use super::absence::may_hold_sectors;

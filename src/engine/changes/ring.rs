@@ -64,7 +64,8 @@ impl Ring {
         self.end
     }
 
-    /// An estimate of the memory used, in bytes. A chunk's offsets and its unused capacity take about as much as its keys.
+    /// An estimate of the memory used, in bytes. A chunk's offsets and its unused capacity take about as much as its
+    /// keys.
     pub(super) fn bytes(&self) -> usize {
         self.chunks.len() * 2 * RING_CHUNK_BYTES
     }

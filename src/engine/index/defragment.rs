@@ -38,8 +38,8 @@ impl Cursor {
 }
 
 impl Index {
-    /// Does one turn's share of a pass, and begins one if that is worthwhile. Entries of dropped shards cannot be moved,
-    /// so no pass begins until they are freed.
+    /// Does one turn's share of a pass, and begins one if that is worthwhile. Entries of dropped shards cannot be
+    /// moved, so no pass begins until they are freed.
     pub(crate) fn defragment(&mut self) {
         let frees_values = || self.cache.sparse_pinned_bytes() > self.arena.bytes() / PINNED_FREE_PARTS;
         if self.defragmenting.is_none() && (self.arena.is_sparse() || frees_values()) && !self.is_dropping() {

@@ -81,8 +81,8 @@ impl Shelf {
         }
     }
 
-    /// Lets `relocate` move the entries of up to `looks` slots from `from` on, and counts `looks` down. Returns the slot
-    /// at which to go on, or `None` at the table's end.
+    /// Lets `relocate` move the entries of up to `looks` slots from `from` on, and counts `looks` down. Returns the
+    /// slot at which to go on, or `None` at the table's end.
     pub fn relocate(
         &mut self,
         from: usize,

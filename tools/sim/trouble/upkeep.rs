@@ -65,8 +65,8 @@ pub(super) fn slow_reaping(stage: &mut Stage) -> Result<(), String> {
     stage.all_succeed(calls, IN_TIME_MS, "before the disks were slow")
 }
 
-/// A node dies while it joins, so its sectors stay in mid-move until the manager undoes the join. Their expired keys must
-/// be removed all the same.
+/// A node dies while it joins, so its sectors stay in mid-move until the manager undoes the join. Their expired keys
+/// must be removed all the same.
 pub(super) fn stuck_move(stage: &mut Stage) -> Result<(), String> {
     let joiner = stage.join()?;
     while !stage.world.nodes().any(|(_, node)| node.table().is_some_and(|table| table.is_moving())) {

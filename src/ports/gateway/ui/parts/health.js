@@ -107,8 +107,8 @@ export function findingList(findings, verdict = "") {
   const items = [...new Set(findings.map(({ advice }) => advice))].map((advice) => {
     const alike = findings.filter((finding) => finding.advice === advice);
     const [{ kind, node }] = alike;
-    const ofNodes =
-      alike.length > 1 ? ["cluster/nodes", "Show nodes"] : [`cluster/nodes/${node}`, `Show node ${nodeName(node)}`];
+    const ofOne = node && alike.length === 1 && [`cluster/nodes/${node}`, `Show node ${nodeName(node)}`];
+    const ofNodes = ofOne || ["cluster/nodes", "Show nodes"];
     const [path, words] = DETAILS.find(([kinds]) => kinds.includes(kind))?.slice(1) ?? (node ? ofNodes : []);
     const more = path && location.hash !== `#/${path}` && el("a.button", { href: `#/${path}` }, words);
     const texts = alike
