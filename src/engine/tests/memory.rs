@@ -195,7 +195,7 @@ fn expired_memory_only_values_are_freed_once_memory_is_short_and_most_clocks_agr
 }
 
 #[test]
-fn removing_every_key_takes_little_more_memory_at_any_time_and_none_in_the_end() {
+fn removing_every_key_takes_little_more_memory_at_any_time_and_gives_it_back() {
     let (mut bench, keys) = (roomy(), FORGOTTEN_MAX + 1000);
     (1..=keys).for_each(|number| bench.store(number, None, Durability::Sync));
     bench.shrink();
@@ -210,7 +210,8 @@ fn removing_every_key_takes_little_more_memory_at_any_time_and_none_in_the_end()
     }
     // Nothing more is written, and all records are in the open segment.
     bench.turns(400);
-    assert!(bench.engine.memory().index_bytes < 150_000, "{:?}", bench.engine.memory());
+    // Two spare pages are left, and one for the keys that were removed after the segment was sealed.
+    assert!(bench.engine.memory().index_bytes < 4 << 16, "{:?}", bench.engine.memory());
     assert_eq!(Bench::open_with(bench.disk, roomy_settings()).engine.count(SHARD), 0);
 }
 
