@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Prints a node's bytes of memory for each key of 16 bytes with a value of 16 bytes, under several mixes of writes.
 #
-#   bench/memory.sh [--keys 300000] [--seconds 20] [-- NODE OPTIONS]
+#   bench/memory.sh [--keys 1000000] [--seconds 40] [--mix TEXT] [-- NODE OPTIONS]
 #
-# Each mix runs on a new node, and gives two figures for each key that is left. "Resident" is the growth of the node's
-# anonymous memory. It includes a few megabytes of buffers, so few keys overstate it. "Counted" is the node's own figure
-# for its keys and its cache. Deleted keys get --seconds to be reaped, and the other mixes rest for a tenth of that.
+# Each mix whose name contains --mix runs on a new node, and gives two figures for each key that is left. "Counted" is
+# the node's own figure for its keys and its cache. "Resident" is the growth of its anonymous memory. That includes
+# buffers and a table of recent writes, so few keys overstate it; `-- --memory-bytes 128MiB` makes those smaller.
+# Deleted keys get --seconds to be reaped, and the other mixes rest for a tenth of that.
 #
 # The script exits with 1 if a figure is above 150. After deletes only the counted one is judged, because the allocator
 # keeps freed memory for later keys.
@@ -14,15 +15,16 @@ cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-keys=300000 seconds=40
-parse_options --keys --seconds ... -- "$@"
+keys=1000000 seconds=40 mix=''
+parse_options --keys --seconds --mix='a part of a name' ... -- "$@"
 
 resident_kib() { awk '/^RssAnon/ { print $2 }' "/proc/${started[1]}/status"; }
 
 # native KEYSPACE PASSES CONNECTIONS PIPELINE: writes every key PASSES times. Keys end in a number of up to six digits.
 native() {
   "$bin/gtstore-load" -k "$1" --ratio 0 --distribution sequential --keys "$keys" --ops $((keys * $2)) \
-    --key-prefix load:12345 --value-bytes 16 --conns "$3" --pipeline "$4" -o json >"$dir/load"
+    --key-prefix load:12345 --value-bytes 16 --conns "$3" --pipeline "$4" --timeout-ms 30000 \
+    >"$dir/load" 2>&1 || { tail "$dir/load" >&2; return 1; }
 }
 
 # redis KEYSPACE MIX
@@ -38,6 +40,7 @@ print(sum(int(it.split()[1]) for it in lines if it.startswith(("gtstore_memory_k
 # measure NAME TENTHS COMMAND...: runs a mix, and rests for TENTHS of --seconds.
 measure() {
   local before resident counted
+  [[ $1 == *"$mix"* ]] || return 0
   start_manager manager --rep 1 --http off
   start_node node --cache-bytes 1GiB --reap-after 5 "${rest[@]}"
   await_nodes 1
