@@ -68,4 +68,4 @@ measure "Redis, 32 in flight" 1 redis redis-0 pipeline
 measure "Redis, overwrites" 1 redis redis-0 overwrites
 measure "Redis, half deleted" 10 redis redis-0 deletes
 measure "Redis, beside ZADDs" 1 redis redis-0 scores
-exit $code
+[ $code = 0 ]
