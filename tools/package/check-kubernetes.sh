@@ -4,7 +4,7 @@
 #
 #   tools/package/check-kubernetes.sh [--keep DIR] NEW OLD [STEP...]
 #
-# NEW and OLD are directories with the gtstore of this checkout and of 0.2.0. All steps take about 20 minutes:
+# NEW and OLD are directories with the gtstore of this checkout and of 0.2.0. All steps take about half an hour:
 #
 #   upgrade   a new cluster of 0.2.0, with its manifests from git, is upgraded
 #   laptop    a new cluster from the overlay
