@@ -100,7 +100,8 @@ fn an_empty_node_with_a_dead_members_certificate_takes_its_place_and_a_later_rep
     });
     cluster.ok(&["cluster", "replace", &dead.to_string(), "--apply"]);
     cluster.nodes[0].kill();
-    wait_until("the value", || cluster.store_from(3).get("k").ok());
+    let entry = wait_until("a quorum with the successor", || cluster.store_from(3).get("k").ok());
+    assert_eq!(entry.value().unwrap(), "v");
 }
 
 #[test]
