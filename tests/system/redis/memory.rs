@@ -25,7 +25,8 @@ fn a_full_node_refuses_puts_closes_stuck_readers_is_drained_and_takes_puts_again
     let mut cluster = Cluster::with_node_args(1, 1, &["--memory-bytes", "64MiB"]);
     let mut client = Client::of(&mut cluster.nodes[0]);
     let big = format!("SET big {}", "b".repeat(500_000));
-    assert_eq!(pipeline(&mut client, &[&big, "RPUSH jobs a b c"]), ["OK", "3"]);
+    // Both lists exist, because the readers below may drive the node to the stage at which it takes no new key.
+    assert_eq!(pipeline(&mut client, &[&big, "RPUSH jobs a b c", "RPUSH taken z"]), ["OK", "3", "1"]);
     let is_refused = |&round: &usize| {
         let sets: Vec<String> = keys(round).map(|key| format!("SET {key} v")).collect();
         pipeline(&mut client, &sets).iter().any(|reply| reply.starts_with("-OOM"))
