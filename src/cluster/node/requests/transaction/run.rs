@@ -167,7 +167,7 @@ impl Runner {
 
     fn on_recalled(&mut self, outcome: Result<StepReply, Rejection>, env: &mut Env) -> Next {
         match outcome {
-            Ok(StepReply::Undecided { .. }) if !self.is_across_rename(env) => return self.begin(env),
+            Ok(StepReply::Undecided { .. }) if !self.may_have_record_elsewhere(env) => return self.begin(env),
             Ok(StepReply::Decided(verdict)) => {
                 self.client.answer(verdict.reply.clone(), env);
                 return Finish::after(&verdict);
@@ -348,7 +348,7 @@ impl Runner {
 
     /// Whether the request is a retry whose first attempt may have its record in another keyspace. That follows from a
     /// rename or, if it has several keyspaces to choose from, from a change of durability.
-    fn is_across_rename(&self, env: &Env) -> bool {
+    fn may_have_record_elsewhere(&self, env: &Env) -> bool {
         let (keys, stamp) = (&self.plan.keys, self.run.stamp);
         let has_choice = || keys.windows(2).any(|pair| pair[0].keyspace != pair[1].keyspace);
         let has_changed = |key: &Address| {
@@ -410,7 +410,7 @@ impl Runner {
             return self.give_up(Rejection::Contended, env);
         }
         // Check again, because the keys' leaders have sent their tables by now.
-        if self.is_across_rename(env) {
+        if self.may_have_record_elsewhere(env) {
             return self.give_up(Rejection::Unconfirmed, env);
         }
         let reply =
