@@ -167,7 +167,9 @@ impl Runner {
 
     fn on_recalled(&mut self, outcome: Result<StepReply, Rejection>, env: &mut Env) -> Next {
         match outcome {
-            Ok(StepReply::Undecided { .. }) if !self.may_have_record_elsewhere(env) => return self.begin(env),
+            Ok(StepReply::Undecided { .. }) if !self.may_have_record_elsewhere(env) => {
+                return self.begin(env);
+            }
             Ok(StepReply::Decided(verdict)) => {
                 self.client.answer(verdict.reply.clone(), env);
                 return Finish::after(&verdict);
