@@ -74,7 +74,7 @@ fn no_majority(keys: &Keys) -> Finding {
 
 fn no_writes(keys: &Keys) -> Finding {
     let (keyspaces, share) = (keys.keyspaces(), keys.share());
-    let text = format!("puts to {keyspaces} fail in {share}: too few owners are up whose disks take them");
+    let text = format!("puts to {keyspaces} fail in {share}: too few owners are up that can take them");
     let advice =
         "Puts go on once enough owners are up that have memory, and whose disks have room and finish syncs.";
     Finding::new("no_writes", text, advice).counting(keys.sectors.len() as u64)
