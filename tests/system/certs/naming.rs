@@ -36,7 +36,10 @@ fn a_dead_node_is_shown_replaced_and_revoked_by_the_name_of_its_certificate() {
     }
     assert!(!cluster.ok(&["dump", "-o", "plain"]).contains("n3"));
 
-    assert!(cluster.ok(&["trace", "put", "k", "v", "-w", "2"]).contains("(by node n"));
+    // A message keeps the numbers if the names do not come at once.
+    wait_until("a trace with the coordinator's name", || {
+        cluster.ok(&["trace", "put", "k", "v", "-w", "2"]).contains("(by node n").then_some(())
+    });
     assert!(!cluster.ok(&["trace", "get", "k", "-o", "plain"]).contains("n3"));
     for (number, name) in [("1", "n3"), ("2", "n1"), ("3", "n2")] {
         assert_eq!(cluster.ok(&["dump", "--node", name]), cluster.ok(&["dump", "--node", number]));

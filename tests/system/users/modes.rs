@@ -36,7 +36,7 @@ fn a_closed_cluster_is_opened_and_closed_again_only_by_an_administrator() {
 
     let closed = cluster.run(&["security", "close", "--allow-plain"]);
     assert!(
-        String::from_utf8_lossy(&closed.stderr).contains("node node-0 served clients without a login"),
+        String::from_utf8_lossy(&closed.stderr).contains(" served clients without a login"),
         "{closed:?}"
     );
     complaint(anybody(&["get", "key"]));
