@@ -159,8 +159,9 @@ impl Replica {
             Motion::Accept(frame) | Motion::Hold(frame) | Motion::Adopt(frame) | Motion::Learn(frame) => {
                 let adds_value = matches!(motion, Motion::Accept(_) | Motion::Hold(_))
                     && frame.entries().filter_map(|entry| entry.envelope).any(|it| !it.is_tombstone());
+                // A new leader serves nothing until the few frames of earlier terms are adopted and learned.
                 let lacks_memory = self.pressure() == Pressure::Last
-                    && !matches!(motion, Motion::Adopt(_))
+                    && matches!(motion, Motion::Accept(_) | Motion::Hold(_))
                     && self.takes_memory(frame, durability);
                 let is_meant = if frame.keyspace == keyspace { Ok(()) } else { Err(Refusal::Unreadable) };
                 let has_memory = if lacks_memory { Err(Refusal::Full) } else { Ok(()) };

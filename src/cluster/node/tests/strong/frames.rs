@@ -23,20 +23,23 @@ impl Cluster {
         self.submit(1, &pair)
     }
 
-    fn get_pair(&mut self, at: u32) -> [String; 2] {
+    pub(super) fn get_pair(&mut self, at: u32) -> [String; 2] {
         [self.get(at), self.get_of(at, b"other")]
     }
 
     /// A transaction on two keys is acknowledged. Nodes 1 and 3 have logged it, but only node 1 has applied it to its
     /// keys.
     fn with_unmerged_pair(planted: Planted) -> Self {
-        let mut cluster = Cluster::of_three(planted);
-        cluster.connect(&[1, 3]);
-        cluster.strips = |motion, _| matches!(motion, Motion::Merge(_));
-        let id = cluster.begin_pair();
-        assert!(cluster.reply(id).is_some());
-        cluster.pass(20);
-        cluster
+        Cluster::of_three(planted).leave_pair_unmerged()
+    }
+
+    pub(super) fn leave_pair_unmerged(mut self) -> Self {
+        self.connect(&[1, 3]);
+        self.strips = |motion, _| matches!(motion, Motion::Merge(_));
+        let id = self.begin_pair();
+        assert!(self.reply(id).is_some());
+        self.pass(20);
+        self
     }
 
     /// Only node 1 has logged a transaction on two keys. Nodes 2 and 3 differ in a third key, so that they make no

@@ -63,3 +63,11 @@ fn a_leader_without_memory_hands_over_and_takes_no_new_key_at_the_last_stage() {
     assert_eq!(cluster.put(2, "a"), "applied");
     assert!(!cluster.stores_key(1));
 }
+
+#[test]
+fn an_owner_at_the_last_stage_helps_the_next_leader_to_finish_an_acknowledged_transaction() {
+    let mut cluster = Cluster::within_budget(Planted::NONE).leave_pair_unmerged();
+    _ = cluster.host(3).node.note_memory(0, BUDGET.bytes / 100 * 90);
+    cluster.connect(&[2, 3]);
+    assert_eq!(cluster.get_pair(2), ["a", "a"]);
+}
