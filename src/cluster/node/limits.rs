@@ -53,6 +53,11 @@ pub(crate) const MEMORY_MARGIN_PART: u64 = 4;
 pub(crate) const MEMORY_UNCOUNTED_PERCENT_MAX: u64 = 15;
 /// The used memory from which resident memory may begin a stage, in percent. The node has warned by then.
 pub(crate) const MEMORY_FILLED_PERCENT: u64 = 65;
+/// The readings for which resident memory at the last stage refuses puts, before a node with few keys tries again. They
+/// take from a second to a minute, in which most bursts end.
+pub(crate) const PLATEAU_READINGS: u32 = 250;
+/// The growth of resident memory that ends that try, in percent. It is a small part of what is left.
+pub(crate) const PLATEAU_GROWTH_PERCENT_MAX: u64 = 1;
 /// A stage of memory pressure ends this far below its threshold, so that it does not flip with every key.
 pub(crate) const MEMORY_HYSTERESIS_PERCENT: u64 = 5;
 /// Between two readings of the memory, a leader builds replies of the budget divided by this number.

@@ -33,8 +33,10 @@ fn a_full_node_refuses_puts_closes_stuck_readers_is_drained_and_takes_puts_again
     };
     let rounds = (0..BUDGET_BYTES as usize / 900 / KEYS_AT_ONCE).find(is_refused).expect("no put is refused");
     assert!(metric(&mut cluster, "gtstore_memory_key_bytes") > BUDGET_BYTES / 3);
-    let health = gtstore(&[], &["--manager", &cluster.manager.addr(), "health"], "");
-    assert!(String::from_utf8_lossy(&health.stdout).contains("memory"), "{health:?}");
+    wait_until("health to report the memory", || {
+        let health = gtstore(&[], &["--manager", &cluster.manager.addr(), "health"], "");
+        String::from_utf8_lossy(&health.stdout).contains("memory").then_some(())
+    });
 
     // Together they ask for twelve times the budget.
     let mut stuck: Vec<Client> = (0..50).map(|_| Client::of(&mut cluster.nodes[0])).collect();

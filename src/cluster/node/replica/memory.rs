@@ -4,12 +4,13 @@
 //! besides its cache: what the engine and the connections count, and an estimate of the rest. *Resident* memory is what
 //! the kernel counts. The allocator keeps freed memory for its next use, so resident memory may stay at its peak for
 //! ever. A node with few keys must not go on refusing puts after such a peak. So the estimate is capped, and resident
-//! memory refuses puts only on a well filled node, or at the last stage.
+//! memory refuses puts only on a well filled node, or at the last stage. Even there, such a node tries whether new keys
+//! fit into what the allocator has kept: see [`Plateau`].
 
 use crate::limits::{
     CACHE_PERCENT_MAX, CACHE_PERCENT_MIN, CACHE_RESIDENT_PERCENT_MAX, MEMORY_FILLED_PERCENT,
     MEMORY_HYSTERESIS_PERCENT, MEMORY_MARGIN_PART, MEMORY_STAGES, MEMORY_UNCOUNTED_PERCENT_MAX,
-    MEMORY_UNSEEN_BYTES, READERS_BYTES_MIN,
+    MEMORY_UNSEEN_BYTES, PLATEAU_GROWTH_PERCENT_MAX, PLATEAU_READINGS, READERS_BYTES_MIN,
 };
 use gtstore_protocol::limits::BUDGET_BYTES_AMPLE;
 use gtstore_protocol::memory::{Allowance, Budget, MemoryFigures, Pressure};
@@ -42,6 +43,33 @@ pub(super) struct Gauge {
     /// The estimated bytes in use that no reading counts, such as scripts, requests in flight and stacks.
     uncounted: u64,
     pressure: Pressure,
+    plateau: Plateau,
+}
+
+/// Resident memory that stays at the last stage. It may be in use, or free within the allocator, and only a try tells
+/// which. So after a pause, puts are taken for as long as the process does not grow.
+#[derive(Clone, Copy, Debug, Default)]
+struct Plateau {
+    /// The last reading of the pause.
+    start: Reading,
+    /// The readings of the pause so far.
+    readings: u32,
+}
+
+impl Plateau {
+    /// Takes a reading. Returns whether keys may be added.
+    fn has_room(&mut self, now: Reading, growth_max: u64) -> bool {
+        let has_grown = now.resident > self.start.resident + growth_max;
+        if has_grown && now.keys <= self.start.keys {
+            // Another burst has taken the memory, or the keys that did not fit are deleted.
+            self.readings = 0;
+        }
+        if self.readings < PLATEAU_READINGS {
+            *self = Self { start: now, readings: self.readings + 1 };
+            return false;
+        }
+        !has_grown
+    }
 }
 
 impl Reading {
@@ -52,7 +80,13 @@ impl Reading {
 
 impl Gauge {
     pub(super) fn new(budget: Budget) -> Self {
-        Self { budget, last: Reading::default(), uncounted: 0, pressure: Pressure::Ample }
+        Self {
+            budget,
+            last: Reading::default(),
+            uncounted: 0,
+            pressure: Pressure::Ample,
+            plateau: Plateau::default(),
+        }
     }
 
     /// Takes a reading, and logs if it changes what users see.
@@ -68,6 +102,13 @@ impl Gauge {
         let uncounted = (self.uncounted + unexplained(last, now)).saturating_sub(unexplained(now, last));
         self.uncounted = uncounted.min(now.resident.saturating_sub(now.counted()));
 
+        let [.., last_stage] = MEMORY_STAGES;
+        if now.resident < self.share(last_stage.resident) {
+            self.plateau = Plateau::default();
+        }
+        let growth_max = self.margin(PLATEAU_GROWTH_PERCENT_MAX);
+        let may_try = self.plateau.has_room(now, growth_max);
+
         let before = self.pressure;
         let uses = |percent: u64, pressure: Pressure| {
             let slack = if pressure <= before { MEMORY_HYSTERESIS_PERCENT } else { 0 };
@@ -75,7 +116,7 @@ impl Gauge {
         };
         let holds = |stage: &&Threshold| {
             let may_go_by_resident =
-                stage.pressure == Pressure::Last || uses(MEMORY_FILLED_PERCENT, stage.pressure);
+                (stage.pressure == Pressure::Last && !may_try) || uses(MEMORY_FILLED_PERCENT, stage.pressure);
             uses(stage.used, stage.pressure)
                 || (may_go_by_resident && now.resident >= self.share(stage.resident))
         };
@@ -210,6 +251,27 @@ mod tests {
     #[test]
     fn memory_that_nobody_counts_stops_growth_just_below_the_budget() {
         follow(&[(10, 0, 15, Ample, 50), (10, 0, 95, Last, 0), (10, 0, 15, Ample, 50)]);
+    }
+
+    #[test]
+    fn a_node_that_stays_resident_up_to_its_budget_takes_keys_while_they_do_not_make_it_grow() {
+        let pause = |keys, resident| vec![(keys, 0, resident, Last, 0); PLATEAU_READINGS as usize];
+        let stays = |keys, resident| vec![(keys, 0, resident, Ample, 0)];
+        follow(
+            &[
+                pause(10, 95),
+                stays(10, 95),
+                stays(30, 96),
+                // These keys needed new memory, so no pause ends the refusal until they are deleted.
+                pause(31, 97),
+                pause(31, 97),
+                pause(10, 97),
+                stays(20, 97),
+                // A node that is well filled does not try.
+                pause(50, 97),
+            ]
+            .concat(),
+        );
     }
 
     #[test]
