@@ -6,7 +6,7 @@
 
 use super::Manager;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{Edit, Table};
+use gtstore_protocol::ring::{ChangeError, Edit, Table};
 use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId, NodeId};
 use std::collections::BTreeMap;
 
@@ -30,7 +30,8 @@ impl Manager {
         match self.away(now, table).first().filter(|_| begins) {
             None => Ok(()),
             Some(&node) if self.members.is_up(node, now) => Err(format!(
-                "node {node} is still joining, and a change of n needs all nodes: see `gtstore health` if that lasts"
+                "node {node} is still joining, and a change of n needs all nodes (see `gtstore health`){}",
+                ChangeError::TRY_AGAIN
             )),
             Some(node) => Err(format!(
                 "node {node} is away, and a change of n needs all nodes: start it, or see `gtstore help cluster \
