@@ -139,7 +139,9 @@ fn a_secure_cluster_does_so_too_and_its_last_manager_signs() {
     let mut group = grow_and_shrink(Cluster::secure(2, 2), ["user", "add"], ["user", "list"]);
     assert_eq!(group.manager(0).audited("changes", "of-three")["user"], "admin");
     assert_eq!(fs::metadata(group.manager(4).dir.join("decree")).unwrap().permissions().mode() & 0o077, 0);
-    printed(group.run(4, &["certs", "revoke", text(&group.cluster.tls("manager"))]));
+    for former in ["manager", "manager-1", "manager-2", "manager-3"] {
+        printed(group.run(4, &["certs", "revoke", text(&group.cluster.tls(former))]));
+    }
     printed(group.run(4, &["certs", "renew"]));
 }
 

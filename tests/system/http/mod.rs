@@ -300,7 +300,7 @@ fn a_write_without_quorum_says_whether_anything_was_written() {
     let health = http.get("/v1/cluster/health").json();
     let first = &health["findings"][0];
     assert_eq!((&first["kind"], &first["count"]), (&"no_quorum".into(), &64.into()), "{health}");
-    assert_eq!(http.get("/health").status, 503);
+    wait_until("a node that has seen both die", || (http.get("/health").status == 503).then_some(()));
 }
 
 #[test]

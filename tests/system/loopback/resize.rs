@@ -116,9 +116,7 @@ fn a_single_node_grows_to_a_cluster_that_does_without_it() {
     let items = Vec::from_iter((0..3000).map(|item| item.to_string())).join(" ");
     Client::of(&mut cluster.nodes[0]).run(&format!("RPUSH queue {items}"));
     (0..2).for_each(|_| cluster.add_node(&redis));
-    wait_until("three members", || {
-        cluster.status_of(&cluster.manager.addr()).filter(|it| it.nodes.len() == 3)
-    });
+    cluster.settle();
     says(&cluster, "keyspace set default --n 3", 0, "with one copy: redis-0");
     says(&cluster, "cluster copies 3 -o plain", 0, "redis-0\t3\t2\t2");
     says(&cluster, "cluster copies 1", 2, "add --yes");

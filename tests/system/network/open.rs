@@ -13,7 +13,7 @@ fn a_server_that_is_open_beyond_loopback_says_so_unless_that_is_meant() {
     };
     let storage = |name, port: u16, more: &[&str]| {
         let listen = format!("{}:{port}", addr(0));
-        let args = [&["--manager", &manager, "--listen", &listen], more].concat();
+        let args = [&["--manager", &manager, "--listen", &listen, "--machine", name], more].concat();
         let node = start(env!("CARGO_BIN_EXE_gtstore-storage"), name, &args);
         node.said.after(" ready on ");
         node
