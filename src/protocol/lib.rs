@@ -18,6 +18,7 @@
 // opt out.
 #![warn(missing_docs)]
 
+mod authority;
 #[allow(missing_docs)]
 pub mod certificate;
 pub mod client;

@@ -1,5 +1,6 @@
 //! Bytes as text and back: escapes, hex contexts, base64 in JSON.
 
+pub use crate::authority::host_of;
 pub use crate::hex::{from_hex, hex};
 pub use crate::size::human_bytes;
 
@@ -283,14 +284,6 @@ pub fn write_json_line(
     match expiry {
         Some(at) => writeln!(out, ",\"{EXPIRY}\":{}}}", at.0),
         None => out.write_all(b"}\n"),
-    }
-}
-
-/// `HOST[:PORT]` without its port.
-pub fn host_of(authority: &str) -> &str {
-    match authority.rsplit_once(':') {
-        Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => host,
-        Some(_) | None => authority,
     }
 }
 

@@ -2,7 +2,7 @@
 //! ask here. See `docs/design/replication.md`, "Hosts".
 
 use super::Table;
-use crate::text::host_of;
+use crate::authority::host_of;
 use crate::types::NodeId;
 
 /// The name of the host of `127.0.0.1` and `[::1]`.
