@@ -229,6 +229,8 @@ fn a_put_drops_expired_siblings_only_when_the_clocks_of_most_owners_agree() {
             stage.answer(peer, NO_ROW, ClusterReply::Alive(heartbeat).into());
         }
         stage.ask(put(5, None, "new"));
+        // Expired values have left the cache, so a put that keeps them waits for the disk.
+        stage.turn_at(5 * HOUR_MS);
         assert_eq!(stage.node.engine().outline(place().shard(), b"k").unwrap().siblings().len(), siblings);
     }
 }
