@@ -18,7 +18,7 @@ const SYNOPSIS_COLUMNS: usize = 26;
 const ABOUT: &str = "a distributed, replicated key-value store";
 const USAGE: [&str; 2] = ["gtstore [OPTIONS] COMMAND [ARGUMENTS]", "gtstore help [COMMAND|all]"];
 
-/// What `help` alone prints. It fits a terminal of 24 lines.
+/// What `help` alone prints on a terminal. It fits 24 lines.
 const BRIEF: &str = "\
 Commands to begin with
   dev                    start a cluster on this machine, to try things out
@@ -136,14 +136,16 @@ fn source(name: &str) -> Option<&'static str> {
     if name == "cluster" { Some(CLUSTER_HELP) } else { spec.map(|spec| spec.help) }
 }
 
-/// Help about one command, about `all`, or else the first screen.
+/// Help about one command, or about `all`. Without a name, a terminal gets the first screen, and a pipe gets all,
+/// so that `gtstore help | grep` finds every option.
 ///
 /// # Errors
 /// There is no such command.
 pub(super) fn text(screen: Screen, about: Option<&str>) -> Result<String, Failure> {
     let Some(about) = about.filter(|about| !["all", "help"].contains(about)) else {
         let [usual, help] = USAGE;
-        let body = render(screen, &if about.is_some() { overview() } else { BRIEF.to_owned() });
+        let is_brief = about.is_none() && screen.columns.is_some();
+        let body = render(screen, &if is_brief { BRIEF.to_owned() } else { overview() });
         return Ok(format!("gtstore - {ABOUT}\n\nUsage: {usual}\n       {help}\n\n{body}"));
     };
     let first = about.split(' ').next().unwrap_or(about);
@@ -226,7 +228,10 @@ mod tests {
 
     #[test]
     fn help_alone_fits_a_screen_and_names_only_commands() {
-        assert!(text(Screen::default(), None).unwrap().lines().count() <= 24);
+        let mut terminal = Screen::default();
+        terminal.columns = Some(80);
+        assert!(text(terminal, None).unwrap().lines().count() <= 24);
+        assert_eq!(text(Screen::default(), None).unwrap(), plain("all"), "a pipe gets everything");
         let rows = BRIEF.lines().skip(1).take_while(|line| !line.is_empty());
         for word in rows.flat_map(|row| row.trim().split("  ").next().unwrap().split(", ")) {
             assert!(source(word).is_some(), "{word}");
