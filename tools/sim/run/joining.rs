@@ -47,7 +47,9 @@ impl Run {
         let newcomer = self.world.add_node();
         self.cut_off(newcomer);
         self.start(newcomer);
-        if self.comes_true(JOIN_US, |run| run.is_given_sectors(newcomer)) {
+        let is_given = self.comes_true(JOIN_US, |run| run.is_given_sectors(newcomer));
+        // The timer of an earlier partition ends all partitions, and so may have ended this one.
+        if is_given && self.world.blocked.contains(&(newcomer, owner)) {
             self.broken.push("a new node was given sectors although no owner hears it".to_owned());
         }
         self.check_served(Probe::Put, "a new node is unreachable");
