@@ -237,7 +237,7 @@ impl Manager {
                 validate(&self.table, &enacted, &away)
                     .map_err(|fault| ChangeError::Other(fault.to_string()))?;
                 // An explicit placement is not replanned when absent members return, unless they must hand over
-                // their sectors.
+                // their sectors, or take those of a member that leaves.
                 let is_by_hand = |change: &Change| match *change {
                     Change::Move { .. } => true,
                     Change::Balance { load } => load != 0,
@@ -245,7 +245,7 @@ impl Manager {
                         false
                     }
                 };
-                if next.staged.iter().any(is_by_hand) {
+                if next.staged.iter().any(is_by_hand) && !has_unplanned_leave(&enacted) {
                     left_out.retain(|node| enacted.members.get(node).is_some_and(|member| !member.may_own()));
                 }
                 self.left_out = left_out;
@@ -463,4 +463,11 @@ fn cancel(next: &mut Table) {
             | MemberState::Removed) => state,
         };
     }
+}
+
+/// Whether a leaving member has a copy that no move takes away.
+fn has_unplanned_leave(table: &Table) -> bool {
+    let is_leaving = |node| table.members.get(&node).is_some_and(|it| it.state == MemberState::Leaving);
+    let mut slots = table.sectors.iter().flat_map(|sector| &sector.slots);
+    slots.any(|slot| matches!(*slot, Slot::Settled(node) if is_leaving(node)))
 }
