@@ -45,5 +45,5 @@ pub(crate) const DROPPED_MAX: usize = 4096;
 /// How far a user may run ahead of its limits, in milliseconds, so that a burst within the average passes.
 pub(crate) const LIMIT_BURST_MS: u64 = 1000;
 /// With this many revocations in force, a standing invitation revokes no more predecessors. The other half of the list
-/// stays free, so that whoever has stolen the invitation cannot keep an operator from revoking it.
+/// stays free, so that a thief of the invitation cannot keep an operator from revoking it.
 pub(crate) const REVOKED_BY_STANDING_MAX: usize = gtstore_protocol::limits::certs::HOLDERS_MAX / 2;

@@ -9,8 +9,8 @@
 //! is an ordinary result ([`ReadFault`]); it never ends the process, because it
 //! says nothing about what was written. Reads are not verified here: the caller knows the checksum.
 //!
-//! A read takes its memory only when it begins. Only so many bytes of values are read for one turn of the loop, so that
-//! the node can send or count them before more arrive.
+//! A read takes its memory only when it begins. `READ_TURN_BYTES_MAX`, or less under a small budget, caps the bytes of
+//! values that are read for one turn of the loop, so that the node can send or count them before more arrive.
 
 mod open_files;
 #[cfg(test)]
