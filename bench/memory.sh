@@ -8,8 +8,7 @@
 # buffers and a table of recent writes, so few keys overstate it; `-- --memory-bytes 128MiB` makes those smaller.
 # Deleted keys get --seconds to be reaped, and the other mixes rest for a tenth of that.
 #
-# The script exits with 1 if a figure is above 150. After deletes only the counted one is judged, because the allocator
-# keeps freed memory for later keys.
+# The script exits with 1 if a figure is above 150.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
@@ -53,7 +52,7 @@ measure() {
   sleep "$(awk "BEGIN { print $seconds * $2 / 10 }")"
   resident=$((($(resident_kib) - before) * 1024 / keys)) counted=$(($(counted_bytes) / keys))
   printf '%-28s %8d %8d\n' "$1" "$resident" "$counted"
-  [[ $counted -le 150 && ($resident -le 150 || $1 == *deleted) || -n ${GTSTORE_BENCH_SMOKE-} ]] || code=1
+  [[ $counted -le 150 && $resident -le 150 || -n ${GTSTORE_BENCH_SMOKE-} ]] || code=1
   stop_all
 }
 

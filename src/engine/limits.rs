@@ -34,10 +34,27 @@ pub(crate) const CACHE_COPIES_PER_TURN: usize = 4;
 /// The cache is compacted while more than one part in this many is removed values. With more parts, compaction would
 /// copy more for what it frees. It must be below eight, since an eighth of a full chunk can be unused.
 pub(crate) const CACHE_DEAD_PARTS: usize = 5;
+/// The same while nothing is written, when copying delays nobody. It holds only for chunks of the full size, of which a
+/// sixteenth can be unused.
+pub(crate) const CACHE_DEAD_PARTS_IDLE: usize = 15;
+/// The time without a write after which [`CACHE_DEAD_PARTS_IDLE`] holds, in milliseconds.
+pub(crate) const CACHE_IDLE_AFTER_MS: u64 = 1000;
 /// Cached values after which a turn stops compacting the cache: about a millisecond.
 pub(crate) const CACHE_VALUES_PER_TURN: usize = 16 << 10;
 /// An arena's objects are moved together once more than one part in this many of its pages is free.
-pub(crate) const ARENA_FREE_PARTS: usize = 8;
+pub(crate) const ARENA_FREE_PARTS: usize = 16;
+/// A pool of pages or chunks grows by one part in this many of its size. It keeps about that much free memory at most,
+/// and needs few of the kernel's mappings, whose number is limited.
+pub(crate) const POOL_BLOCK_PARTS: usize = 32;
+/// The smallest block that a pool maps. A pool that is smaller than this takes its buffers from the heap.
+pub(crate) const POOL_BLOCK_BYTES_MIN: usize = 256 << 10;
+/// The largest block of a pool. It is the size from which glibc maps a block separately, whatever was freed before.
+pub(crate) const POOL_BLOCK_BYTES_MAX: usize = 32 << 20;
+/// The bytes that a pool has moved or freed when it stops for this turn: about a millisecond.
+pub(crate) const POOL_BYTES_PER_TURN: usize = 4 << 20;
+/// The keys from which a shard stores the leaves of its hash tree, which then cost four bytes a key. It drops them at
+/// half as many. Computing them from fewer keys takes about a tenth of a millisecond.
+pub(crate) const LEAVES_KEYS_MIN: usize = 512;
 /// Moving memory-only values together takes a pass over all keys. So it also waits until it frees one part in this many
 /// of the index's size, which is about a byte for each key that it visits.
 pub(crate) const PINNED_FREE_PARTS: usize = 64;

@@ -17,6 +17,7 @@ impl Engine {
         self.clear_dropped();
         self.index.pins.free_ended(SWEEP_KEYS_PER_TURN);
         self.sweep_expired(now);
+        self.index.follow_log(self.log.end(), now.mono);
         self.index.shrink(self.log.written_position());
         self.valueless.defragment();
         self.index.follow_clock(now.wall);

@@ -10,6 +10,7 @@
 //! page     | object | object | free: zeros 6 bytes | next free u16 ... | object | never used yet ... |
 //! ```
 
+use super::pool::{Buffer, Pool};
 use crate::limits::{ARENA_FREE_PARTS, PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
 use std::collections::BTreeSet;
 
@@ -47,8 +48,8 @@ pub struct Arena {
     /// Page numbers available for reuse.
     vacant: Vec<u32>,
     classes: Vec<Class>,
-    /// The page freed last, kept so that repeatedly adding and removing one object does not allocate.
-    spare: Option<Box<[u8]>>,
+    /// The memory of the pages that objects share.
+    pub(crate) pool: Pool,
     /// Bytes of all pages.
     page_bytes: usize,
     /// Bytes of the cells in use.
@@ -59,7 +60,7 @@ pub struct Arena {
 
 #[derive(Debug, Default)]
 struct Page {
-    bytes: Box<[u8]>,
+    bytes: Buffer,
     /// Bytes per cell.
     size: u32,
     class: u8,
@@ -89,7 +90,7 @@ impl Default for Arena {
             pages: Vec::new(),
             vacant: Vec::new(),
             classes,
-            spare: None,
+            pool: Pool::new(PAGE_BYTES),
             page_bytes: 0,
             used_bytes: 0,
             classes_used: 0,
@@ -194,6 +195,11 @@ impl Arena {
         Some(moved)
     }
 
+    /// Does one turn's share of giving the memory of freed pages back to the system. No handle changes.
+    pub fn release(&mut self) {
+        self.pool.shrink(&mut self.pages, |page| Some(&mut page.bytes));
+    }
+
     /// Whether it is worthwhile to [relocate](Self::relocate) all objects. Each class may have one page that is not
     /// full.
     #[must_use]
@@ -211,8 +217,7 @@ impl Arena {
     /// Bytes of all pages and of the page table.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let spare = self.spare.as_ref().map_or(0, |page| page.len());
-        self.page_bytes + spare + self.pages.capacity() * size_of::<Page>()
+        self.page_bytes + self.pages.capacity() * size_of::<Page>()
     }
 
     /// Allocates a cell in a shared page of `class`.
@@ -221,8 +226,10 @@ impl Arena {
         let number = match entry.current.or_else(|| entry.roomy.pop_first()) {
             Some(number) => number,
             None => {
-                let bytes = self.spare.take().unwrap_or_else(|| vec![0; PAGE_BYTES].into_boxed_slice());
-                self.add_page(Page::new(bytes, class_bytes(class), class))?
+                let number = self.vacant_number()?;
+                let mut bytes = self.pool.take(number);
+                bytes.pad(PAGE_BYTES);
+                self.add_page(number, Page::new(bytes, class_bytes(class), class))?
             }
         };
         let page = self.pages.get_mut(number as usize)?;
@@ -235,23 +242,25 @@ impl Arena {
 
     /// Allocates a page for one large object.
     fn place_alone(&mut self, length: usize) -> Option<Handle> {
-        let mut page = Page::new(vec![0; length].into_boxed_slice(), length, ALONE);
+        let mut page = Page::new(Buffer::alone(length), length, ALONE);
         (page.used, page.fresh) = (1, 1);
-        let number = self.add_page(page)?;
+        let number = self.vacant_number()?;
+        self.add_page(number, page)?;
         self.used_bytes += length;
         Some(Handle(number << UNIT_BITS))
     }
 
-    fn add_page(&mut self, page: Page) -> Option<u32> {
+    /// Takes a number for a new page.
+    fn vacant_number(&mut self) -> Option<u32> {
+        if self.vacant.is_empty() && self.pages.len() < PAGES_MAX {
+            self.pages.push(Page::default());
+            return Some((self.pages.len() - 1) as u32);
+        }
+        self.vacant.pop()
+    }
+
+    fn add_page(&mut self, number: u32, page: Page) -> Option<u32> {
         let (bytes, class) = (page.bytes.len(), usize::from(page.class));
-        let number = match self.vacant.pop() {
-            Some(number) => number,
-            None if self.pages.len() < PAGES_MAX => {
-                self.pages.push(Page::default());
-                (self.pages.len() - 1) as u32
-            }
-            None => return None,
-        };
         *self.pages.get_mut(number as usize)? = page;
         self.page_bytes += bytes;
         if let Some(class) = self.classes.get_mut(class) {
@@ -271,13 +280,13 @@ impl Arena {
             self.classes_used -= usize::from(class.pages == 0);
             class.roomy.remove(&(number as u32));
             class.current = class.current.filter(|&current| current as usize != number);
-            self.spare = Some(bytes);
+            self.pool.give_back(bytes);
         }
     }
 }
 
 impl Page {
-    fn new(bytes: Box<[u8]>, size: usize, class: usize) -> Self {
+    fn new(bytes: Buffer, size: usize, class: usize) -> Self {
         Self { bytes, size: size as u32, class: class as u8, used: 0, fresh: 0, free: NONE }
     }
 
@@ -385,6 +394,7 @@ mod tests {
                     }
                     Step::Replace(..) | Step::Remove(_) | Step::Relocate(_) => {}
                 }
+                arena.release();
                 for (handle, bytes) in &held {
                     prop_assert_eq!(&arena.get(*handle)[..bytes.len()], &bytes[..]);
                 }
@@ -417,7 +427,7 @@ mod tests {
         for handle in handles {
             arena.remove(handle);
         }
-        assert!(arena.bytes() <= PAGE_BYTES + arena.pages.capacity() * size_of::<Page>());
+        assert_eq!(arena.bytes(), arena.pages.capacity() * size_of::<Page>());
     }
 
     #[test]

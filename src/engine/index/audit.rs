@@ -6,7 +6,7 @@ use super::shelf::Shelf;
 use super::weight::{Weight, bytes_of};
 
 impl Index {
-    /// Checks the sizes of the shards, and that entries and cached values point to each other.
+    /// Checks the sizes and hash trees of the shards, and that entries and cached values point to each other.
     pub(crate) fn audit(&self) {
         let mut cached = Vec::new();
         let stored = self.shelves.iter().flat_map(|(&id, all)| all.iter().map(move |it| (id, it, true)));
@@ -21,6 +21,11 @@ impl Index {
                 cached.extend(contents.filter_map(|it| Some((handle, it.slot?, it.kind.value_bytes()))));
             }
             assert!(!is_stored || weight == shelf.weight, "{weight:?} is kept as {:?}", shelf.weight);
+            if is_stored {
+                let leaves = self.sum_leaves(shelf);
+                assert_eq!(shelf.tree.root(), leaves.into_iter().fold(0, u64::wrapping_add));
+                assert_eq!(shelf.tree.leaves().unwrap_or(leaves), leaves);
+            }
         }
         assert_eq!(shelves.iter().map(|it| it.1).map(Shelf::footprint).sum::<usize>(), self.shelf_bytes);
         self.cache.audit(&cached);

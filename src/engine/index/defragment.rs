@@ -50,11 +50,12 @@ impl Index {
         while looks > 0
             && let Some(from) = self.defragmenting.take()
         {
-            let Some(shard) = self.places(from.shard).next() else { return };
+            let Some(shard) = self.places(from.shard).next() else { break };
             let Self { shelves, arena, cache, .. } = self;
             let shelf = shelf_mut(shelves, shard);
             self.defragmenting = from.advance(shard, shelf, &mut looks, |it| relocate(it, arena, cache));
         }
+        self.arena.release();
     }
 }
 

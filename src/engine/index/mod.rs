@@ -15,6 +15,7 @@ mod expiry;
 mod footprint;
 pub(super) mod outline;
 pub(super) mod pins;
+pub(super) mod pool;
 pub(super) mod prefetch;
 pub(super) mod recency;
 pub(super) mod shelf;
@@ -30,10 +31,10 @@ use self::pins::{Pin, Pins};
 use self::shelf::{Shelf, tag_in};
 use self::tree::{LEAVES, first_tag, hash_of, hash_of_parts, leaf_of};
 use self::weight::bytes_of;
-use crate::limits::{CACHE_CHUNKS_PER_TURN, SWEEP_KEYS_PER_TURN};
+use crate::limits::{CACHE_CHUNKS_PER_TURN, LEAVES_KEYS_MIN, SWEEP_KEYS_PER_TURN};
 use bytes::Bytes;
 use gtstore_protocol::ring::tag_of;
-use gtstore_protocol::types::{Dot, Key, KeyspaceId, SectorId, Shard, WallMs};
+use gtstore_protocol::types::{Dot, Instant, Key, KeyspaceId, SectorId, Shard, WallMs};
 use gtstore_protocol::version::{Parts, Sibling, VersionVector};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -202,6 +203,19 @@ impl Index {
         let held = before.map(Outline::siblings).unwrap_or_default();
         shelf.weight.note(key, bytes_of(key, held, horizon), bytes_of(key, after.1, horizon));
         self.expiry.note(spot.shard.0, &mut shelf.horizon, after.1);
+        if !shelf.tree.has_leaves() && shelf.len() >= LEAVES_KEYS_MIN {
+            self.store_leaves(spot.shard);
+        }
+    }
+
+    /// Makes a shard that has grown keep the leaves of its hash tree.
+    #[cold]
+    fn store_leaves(&mut self, shard: Shard) {
+        let leaves = self.leaves(shard);
+        let shelf = shelf_mut(&mut self.shelves, shard);
+        self.shelf_bytes -= shelf.footprint();
+        shelf.tree.set_leaves(Some(Box::new(leaves)));
+        self.shelf_bytes += shelf.footprint();
     }
 
     /// A key's versions and the locations of its values, if it is stored.
@@ -291,12 +305,28 @@ impl Index {
     pub(super) fn shrink(&mut self, written: u64) {
         self.cache.compact_slice(&mut self.arena);
         self.cache.evict_slice(written, CACHE_CHUNKS_PER_TURN, &mut self.arena);
+        self.cache.release();
         self.defragment();
+    }
+
+    /// Notes where the log ends. The cache is compacted further while the log does not grow.
+    pub(super) fn follow_log(&mut self, end: u64, now: Instant) {
+        self.cache.follow_log(end, now);
+    }
+
+    /// Sets [`Pool::prefers_heap`](pool::Pool::prefers_heap) for entries and values.
+    pub(super) fn prefer_heap(&mut self, prefers_heap: bool) {
+        self.arena.pool.prefers_heap = prefers_heap;
+        self.cache.prefer_heap(prefers_heap);
     }
 
     /// Whether [`shrink`](Self::shrink) or the sweep for expired values has work for another turn.
     pub(super) fn is_shrinking(&self, written: u64) -> bool {
-        self.defragmenting.is_some() || self.expiry.at.is_some() || self.cache.can_shrink(written)
+        self.defragmenting.is_some()
+            || self.expiry.at.is_some()
+            || self.cache.can_shrink(written)
+            || self.cache.can_release()
+            || self.arena.pool.can_shrink()
     }
 
     /// Sets the capacity of the cache. [`shrink`](Self::shrink) frees any excess.
@@ -383,7 +413,18 @@ impl Index {
 
     /// The sums of a shard's object hashes, per leaf.
     pub(super) fn leaves(&self, shard: Shard) -> [u64; LEAVES] {
-        self.shelf(shard).map_or([0; LEAVES], |shelf| shelf.tree.leaves())
+        self.shelf(shard)
+            .map_or([0; LEAVES], |shelf| shelf.tree.leaves().unwrap_or_else(|| self.sum_leaves(shelf)))
+    }
+
+    /// Computes the leaves of a shard from its keys.
+    fn sum_leaves(&self, shelf: &Shelf) -> [u64; LEAVES] {
+        let mut leaves = [0_u64; LEAVES];
+        for (tag, handle) in self.read_ahead(shelf.iter()) {
+            let hash = hash_of(tag, &Entry::new(self.arena.get(handle)).outline(&self.actors));
+            leaves[leaf_of(tag)] = leaves[leaf_of(tag)].wrapping_add(hash);
+        }
+        leaves
     }
 
     /// The keys of one leaf, each with its object's hash.

@@ -11,6 +11,7 @@ use super::arena::Handle;
 use super::expiry::Horizon;
 use super::tree::{LEAVES, Tree};
 use super::weight::Weight;
+use crate::limits::LEAVES_KEYS_MIN;
 use std::cmp::Ordering;
 
 /// An empty slot. No handle is `u32::MAX`, so no used slot has this value.
@@ -123,8 +124,11 @@ impl Shelf {
             *slot = EMPTY;
         }
         self.len -= 1;
+        if self.len < LEAVES_KEYS_MIN / 2 {
+            self.tree.set_leaves(None);
+        }
         let may_shrink = self.crowded_at == 0 || self.len <= self.crowded_at / 2;
-        if self.len * 5 < self.homes * 2 && self.homes > HOMES_MIN * 4 && may_shrink {
+        if self.len * 2 < self.homes && self.homes > HOMES_MIN * 4 && may_shrink {
             self.shrink();
         } else if self.len == 0 {
             *self = Self::default();
@@ -177,12 +181,14 @@ impl Shelf {
         self.slots.capacity() * size_of::<u64>()
     }
 
-    /// Like [`bytes`](Self::bytes), with the fixed cost of a shard that has keys, which is mostly its hash tree.
+    /// Like [`bytes`](Self::bytes), with the fixed cost of a shard that has keys, and its hash tree.
     #[must_use]
     pub fn footprint(&self) -> usize {
         match self.bytes() {
             0 => 0,
-            bytes => bytes + size_of::<Self>() + LEAVES * size_of::<u64>(),
+            bytes => {
+                bytes + size_of::<Self>() + usize::from(self.tree.has_leaves()) * size_of::<[u64; LEAVES]>()
+            }
         }
     }
 

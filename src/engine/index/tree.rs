@@ -4,7 +4,7 @@
 //! root                 the sum of all objects' hashes
 //! leaves 0 .. 255      the sum over the keys whose tag begins with this byte: one stretch of the shelf
 //! ```
-//! Sums are independent of order, so a write subtracts the old hash and adds the new one; keys are never rescanned.
+//! Sums are independent of order, so a write subtracts the old hash and adds the new one.
 //! A hash covers everything a merge compares: key, context, dots and stamps, including those of tombstones and
 //! expired values. A damaged copy hashes differently from an intact one, so anti-entropy repairs it.
 
@@ -13,7 +13,7 @@ use gtstore_protocol::version::{Digest, Parts};
 
 pub use gtstore_protocol::wire::peer::LEAVES;
 
-/// A root and its leaves. The leaves are allocated with the first key.
+/// A root and its leaves. A shard with few keys stores no leaves, and the index computes them on demand.
 #[derive(Debug, Default)]
 pub struct Tree {
     root: u64,
@@ -38,11 +38,21 @@ impl Tree {
         if before != after {
             let change = after.wrapping_sub(before);
             self.root = self.root.wrapping_add(change);
-            let leaves = self.leaves.get_or_insert_with(|| Box::new([0; LEAVES]));
-            if let Some(leaf) = leaves.get_mut(leaf_of(tag)) {
+            if let Some(leaf) = self.leaves.as_deref_mut().and_then(|leaves| leaves.get_mut(leaf_of(tag))) {
                 *leaf = leaf.wrapping_add(change);
             }
         }
+    }
+
+    /// Stores the leaves, which must be up to date, or drops them.
+    pub fn set_leaves(&mut self, leaves: Option<Box<[u64; LEAVES]>>) {
+        self.leaves = leaves;
+    }
+
+    /// Whether the leaves are stored.
+    #[must_use]
+    pub fn has_leaves(&self) -> bool {
+        self.leaves.is_some()
     }
 
     /// The sum of all object hashes.
@@ -51,16 +61,16 @@ impl Tree {
         self.root
     }
 
-    /// The sum of the leaf under which a tag lies.
+    /// The sum of the leaf under which a tag lies; 0 if the leaves are not stored.
     #[must_use]
     pub fn leaf(&self, tag: u32) -> u64 {
         self.leaves.as_deref().and_then(|leaves| leaves.get(leaf_of(tag))).copied().unwrap_or(0)
     }
 
-    /// The sums by leaf.
+    /// The sums by leaf, if they are stored.
     #[must_use]
-    pub fn leaves(&self) -> [u64; LEAVES] {
-        self.leaves.as_deref().copied().unwrap_or([0; LEAVES])
+    pub fn leaves(&self) -> Option<[u64; LEAVES]> {
+        self.leaves.as_deref().copied()
     }
 }
 
@@ -116,6 +126,7 @@ mod tests {
     #[test]
     fn a_sum_comes_back_when_what_was_added_is_taken_away() {
         let mut tree = Tree::default();
+        tree.set_leaves(Some(Box::new([0; LEAVES])));
         tree.swap(3 << 24, 0, 77);
         let before = (tree.root(), tree.leaves());
         tree.swap(9 << 24 | 5, 0, 123);

@@ -147,15 +147,21 @@ impl ValuelessRecords {
         while looks > 0
             && let Some(from) = self.defragmenting.take()
         {
-            let Some((&shard, shelf)) = self.shelves.range_mut(from.shard..).next() else { return };
+            let Some((&shard, shelf)) = self.shelves.range_mut(from.shard..).next() else { break };
             let relocate = |handle| self.arena.relocate(handle).unwrap_or(handle);
             self.defragmenting = from.advance(shard, shelf, &mut looks, relocate);
         }
+        self.arena.release();
     }
 
     /// Whether [`defragment`](Self::defragment) has work for another turn.
     pub(crate) fn is_defragmenting(&self) -> bool {
-        self.defragmenting.is_some()
+        self.defragmenting.is_some() || self.arena.pool.can_shrink()
+    }
+
+    /// Sets [`Pool::prefers_heap`](crate::index::pool::Pool::prefers_heap) for the keys.
+    pub(crate) fn prefer_heap(&mut self, prefers_heap: bool) {
+        self.arena.pool.prefers_heap = prefers_heap;
     }
 
     /// The memory used, in bytes.

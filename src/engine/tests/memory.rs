@@ -1,7 +1,7 @@
 //! Tests that the engine's memory follows its live data, and that expired values do not count.
 
 use super::*;
-use crate::limits::TIDIED_KEYS_PER_TURN;
+use crate::limits::{LEAVES_KEYS_MIN, TIDIED_KEYS_PER_TURN};
 
 fn roomy_settings() -> EngineSettings {
     EngineSettings {
@@ -99,6 +99,34 @@ fn scattered_removals_give_memory_back_and_the_other_keys_keep_their_values() {
 }
 
 #[test]
+fn the_cache_is_compacted_further_once_nothing_is_written() {
+    let (mut bench, keys) = (roomy(), 16_000);
+    (1..=keys).for_each(|number| drop(bench.merge(SHARD, &key(number), number, value(1000))));
+    (6..=keys).step_by(6).for_each(|number| bench.reap(number, Durability::Sync));
+    bench.turns(3);
+    assert!(bench.engine.memory().cache_bytes > 16_000_000, "{:?}", bench.engine.memory());
+    bench.turns(30);
+    assert!(bench.engine.memory().cache_bytes < 15_000_000, "{:?}", bench.engine.memory());
+    assert!(!bench.engine.index.is_shrinking(bench.engine.log.written_position()));
+    bench.engine.index.audit();
+}
+
+#[test]
+fn a_small_shard_computes_the_leaves_that_a_large_one_stores() {
+    let (mut bench, keys) = (roomy(), LEAVES_KEYS_MIN as u64);
+    (1..keys).for_each(|number| bench.store(number, None, Durability::Memory));
+    let (computed, bytes) = (bench.engine.tree_leaves(SHARD), bench.engine.memory().index_bytes);
+    bench.store(keys, None, Durability::Memory);
+    assert!(bench.engine.memory().index_bytes >= bytes + 2048);
+    bench.reap(keys, Durability::Memory);
+    assert_eq!(bench.engine.tree_leaves(SHARD), computed);
+    for number in 1..keys {
+        bench.reap(number, Durability::Memory);
+        bench.engine.index.audit();
+    }
+}
+
+#[test]
 fn a_cache_that_is_made_smaller_frees_its_excess_in_steps_and_can_grow_again() {
     let mut bench = roomy();
     let fill = |bench: &mut Bench, first: u64| {
@@ -124,8 +152,7 @@ fn a_dropped_shard_and_its_removed_keys_no_longer_count() {
     assert!(bench.engine.valueless.bytes() > 2000 * 32);
     bench.engine.drop_shelf(SHARD);
     bench.turns(50);
-    // Both arenas keep one spare page.
-    assert!(bench.engine.memory().index_bytes < 140_000, "{:?}", bench.engine.memory());
+    assert!(bench.engine.memory().index_bytes < 10_000, "{:?}", bench.engine.memory());
 }
 
 #[test]
@@ -210,8 +237,8 @@ fn removing_every_key_takes_little_more_memory_at_any_time_and_gives_it_back() {
     }
     // Nothing more is written, and all records are in the open segment.
     bench.turns(400);
-    // Two spare pages are left, and one for the keys that were removed after the segment was sealed.
-    assert!(bench.engine.memory().index_bytes < 4 << 16, "{:?}", bench.engine.memory());
+    // One page is left, for the keys that were removed after the segment was sealed.
+    assert!(bench.engine.memory().index_bytes < 2 << 16, "{:?}", bench.engine.memory());
     assert_eq!(Bench::open_with(bench.disk, roomy_settings()).engine.count(SHARD), 0);
 }
 

@@ -244,6 +244,8 @@ impl Engine {
     /// because a deleted key takes memory until then.
     pub fn set_pressure(&mut self, pressure: Pressure) {
         self.compaction.pressure = pressure;
+        self.index.prefer_heap(pressure > Pressure::Ample);
+        self.valueless.prefer_heap(pressure > Pressure::Ample);
     }
 
     /// Seals the open segment if it is mostly garbage and the disk is nearly full, or if it is the only segment and

@@ -24,11 +24,15 @@ mod audit;
 mod shrink;
 
 use super::arena::{Arena, Handle};
+use super::pool::{Buffer, Pool};
 use crate::CacheSlot;
-use crate::limits::{CACHE_COPIES_PER_TURN, PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER};
+use crate::limits::{
+    CACHE_COPIES_PER_TURN, CACHE_DEAD_PARTS, PINNED_SMALL_BYTES_MAX, PINNED_SMALL_BYTES_OVER,
+};
 use bytes::Bytes;
 use gtstore_protocol::limits::PINNED_BYTES_OVER;
 use gtstore_protocol::limits::PREFETCHED_KEYS;
+use gtstore_protocol::types::Instant;
 use std::collections::BTreeMap;
 use std::mem;
 
@@ -104,9 +108,13 @@ pub struct Cache {
     hand: usize,
     /// The chunk that values are appended to.
     current: Option<u32>,
-    /// The buffer of the small-value chunk freed last. It is reused because it may still be in the processor's
-    /// cache.
-    spare: Option<Vec<u8>>,
+    /// The memory of the chunks of small values.
+    pool: Pool,
+    /// The log's end when it was last seen to grow, and the time of that.
+    log_end: u64,
+    grown_at: Instant,
+    /// One part in this many of the cache may be removed values.
+    dead_parts: usize,
     /// `bytes` is the size of all chunks in the eviction queue. `live_bytes` counts only values that were not removed.
     bytes: usize,
     live_bytes: usize,
@@ -128,7 +136,7 @@ struct Chunk {
 #[derive(Debug)]
 enum Held {
     /// Values, each after its header. `live` is the bytes of those not yet removed, with their headers.
-    Small { bytes: Vec<u8>, live: usize },
+    Small { bytes: Buffer, live: usize },
     /// A single large value, which has the chunk to itself.
     Large { owner: Handle, value: Bytes, touched: bool },
     /// A single large value of a memory-only keyspace. Its chunk is not in the eviction queue.
@@ -152,7 +160,10 @@ impl Cache {
             next_turn: 0,
             hand: 0,
             current: None,
-            spare: None,
+            pool: Pool::new(chunk_bytes),
+            log_end: 0,
+            grown_at: Instant::default(),
+            dead_parts: CACHE_DEAD_PARTS,
             bytes: 0,
             live_bytes: 0,
             pinned: Arena::default(),
@@ -170,15 +181,12 @@ impl Cache {
         if value.len() < self.large_bytes {
             return self.append(Header { owner, bits: value.len() as u16 }, value, position);
         }
+        let number = self.vacant_number()?;
         self.bytes += weight(value);
         self.live_bytes += weight(value);
         let held = Held::Large { owner, value: Bytes::copy_from_slice(value), touched: false };
-        let added = self.add_chunk(held, position);
-        if added.is_none() {
-            self.bytes -= weight(value);
-            self.live_bytes -= weight(value);
-        }
-        added.map(|number| slot_of(number, 0))
+        self.add_chunk(number, held, position);
+        Some(slot_of(number, 0))
     }
 
     /// Overwrites a cached value in place with one of the same length, which avoids touching fresh memory. The new
@@ -276,7 +284,7 @@ impl Cache {
         };
         if left == 0 {
             if let Some(Held::Small { bytes, .. }) = self.take_chunk(number).map(|chunk| chunk.held) {
-                self.spare = Some(bytes);
+                self.pool.give_back(bytes);
             }
             self.vacant.push(number as u32);
         }
@@ -333,7 +341,7 @@ impl Cache {
                 };
                 // Position 0: the records are written, or the chunk would not be evicted.
                 self.sift(number, &bytes, 0, second_chance, owners);
-                self.spare = Some(bytes);
+                self.pool.give_back(bytes);
             }
             Some(Held::Large { owner, value, .. }) => {
                 self.live_bytes -= weight(&value);
@@ -370,8 +378,7 @@ impl Cache {
     /// Bytes used by evictable values, including overhead.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let spare = self.spare.as_ref().map_or(0, Vec::capacity);
-        self.bytes + spare + self.chunks.capacity() * size_of::<Option<Chunk>>()
+        self.bytes + self.chunks.capacity() * size_of::<Option<Chunk>>()
     }
 
     /// The bytes taken by the values of memory-only keyspaces.
@@ -398,11 +405,9 @@ impl Cache {
                 Some(CacheSlot(IN_ARENA | u64::from(handle.0)))
             }
             Ok(_) | Err(_) => {
-                let number = self.place_chunk(Chunk {
-                    turn: 0,
-                    newest: PINNED,
-                    held: Held::Pinned(Bytes::copy_from_slice(value)),
-                })?;
+                let number = self.vacant_number()?;
+                let held = Held::Pinned(Bytes::copy_from_slice(value));
+                self.chunks[number as usize] = Some(Chunk { turn: 0, newest: PINNED, held });
                 self.pinned_large_bytes += weight(value);
                 Some(slot_of(number, 0))
             }
@@ -420,9 +425,9 @@ impl Cache {
         let number = match self.current.filter(|&number| chunk_at(number).is_some_and(fits)) {
             Some(number) => number,
             None => {
-                let mut bytes = self.spare.take().unwrap_or_else(|| Vec::with_capacity(self.chunk_bytes));
-                bytes.clear();
-                let number = self.add_chunk(Held::Small { bytes, live: 0 }, 0)?;
+                let number = self.vacant_number()?;
+                let bytes = self.pool.take(number);
+                self.add_chunk(number, Held::Small { bytes, live: 0 }, 0);
                 self.bytes += self.chunk_bytes;
                 self.current = Some(number);
                 number
@@ -466,26 +471,21 @@ impl Cache {
         count
     }
 
-    /// Adds a chunk at the end of the eviction queue, and returns its number.
-    fn add_chunk(&mut self, held: Held, newest: u64) -> Option<u32> {
+    /// Adds a chunk at the end of the eviction queue, under a [vacant number](Self::vacant_number).
+    fn add_chunk(&mut self, number: u32, held: Held, newest: u64) {
         let turn = self.next_turn;
-        let number = self.place_chunk(Chunk { turn, newest, held })?;
+        self.chunks[number as usize] = Some(Chunk { turn, newest, held });
         self.next_turn += 1;
         self.queue.insert(turn, number);
-        Some(number)
     }
 
-    fn place_chunk(&mut self, chunk: Chunk) -> Option<u32> {
-        let number = match self.vacant.pop() {
-            Some(number) => number,
-            None if self.chunks.len() < CHUNKS_MAX => {
-                self.chunks.push(None);
-                (self.chunks.len() - 1) as u32
-            }
-            None => return None,
-        };
-        *self.chunks.get_mut(number as usize)? = Some(chunk);
-        Some(number)
+    /// Takes a number for a new chunk.
+    fn vacant_number(&mut self) -> Option<u32> {
+        if self.vacant.is_empty() && self.chunks.len() < CHUNKS_MAX {
+            self.chunks.push(None);
+            return Some((self.chunks.len() - 1) as u32);
+        }
+        self.vacant.pop()
     }
 
     /// Unlinks a chunk. The caller adds its number to `vacant`.

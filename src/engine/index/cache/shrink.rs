@@ -1,20 +1,51 @@
 //! Gives the cache's memory back: that of removed values, and the excess over a capacity that was lowered.
 //!
 //! One live value keeps its whole chunk. So while a fifth of the cache is dead, the live values of the emptiest chunks
-//! are copied together. That copies at most four bytes for each byte that it frees, and evicts nothing.
+//! are copied together. That copies at most four bytes for each byte that it frees, and evicts nothing. While
+//! nothing is written, it goes on until a fifteenth is dead.
 
-use super::{CHUNKS_MAX, Cache, Chunk, Held, IN_ARENA, Owners, pinned_handle};
+use super::{CHUNK_BYTES, CHUNKS_MAX, Cache, Chunk, Held, IN_ARENA, Owners, pinned_handle};
 use crate::CacheSlot;
 use crate::limits::{
-    CACHE_CHUNKS_PER_TURN, CACHE_COPIES_PER_TURN, CACHE_DEAD_PARTS, CACHE_VALUES_PER_TURN,
-    PINNED_KEPT_BYTES_MIN,
+    CACHE_CHUNKS_PER_TURN, CACHE_COPIES_PER_TURN, CACHE_DEAD_PARTS, CACHE_DEAD_PARTS_IDLE,
+    CACHE_IDLE_AFTER_MS, CACHE_VALUES_PER_TURN, PINNED_KEPT_BYTES_MIN,
 };
+use gtstore_protocol::types::Instant;
 
 impl Cache {
     /// Sets the capacity, to at least four chunks. [`evict_slice`](Self::evict_slice) frees any excess in steps.
     pub fn set_capacity(&mut self, bytes: usize) {
         self.wanted_bytes = bytes.max(4 * self.chunk_bytes);
         self.bytes_max = self.bytes_max.max(self.wanted_bytes);
+    }
+
+    /// Notes where the log ends, and so whether anything is being written.
+    pub fn follow_log(&mut self, end: u64, now: Instant) {
+        if end != self.log_end {
+            (self.log_end, self.grown_at) = (end, now);
+        }
+        let is_idle = now >= self.grown_at.after_ms(CACHE_IDLE_AFTER_MS) && self.chunk_bytes == CHUNK_BYTES;
+        self.dead_parts = if is_idle { CACHE_DEAD_PARTS_IDLE } else { CACHE_DEAD_PARTS };
+    }
+
+    /// Sets [`Pool::prefers_heap`](crate::index::pool::Pool::prefers_heap) for all values.
+    pub fn prefer_heap(&mut self, prefers_heap: bool) {
+        (self.pool.prefers_heap, self.pinned.pool.prefers_heap) = (prefers_heap, prefers_heap);
+    }
+
+    /// Does one turn's share of giving the memory of freed chunks and pages back to the system. No slot changes.
+    pub fn release(&mut self) {
+        self.pinned.release();
+        self.pool.shrink(&mut self.chunks, |chunk| match &mut chunk.as_mut()?.held {
+            Held::Small { bytes, .. } => Some(bytes),
+            Held::Large { .. } | Held::Pinned(_) => None,
+        });
+    }
+
+    /// Whether [`release`](Self::release) has work.
+    #[must_use]
+    pub fn can_release(&self) -> bool {
+        self.pool.can_shrink() || self.pinned.pool.can_shrink()
     }
 
     /// Does one turn's share of freeing the memory of removed values.
@@ -28,7 +59,7 @@ impl Cache {
             let values = self.sift(number, &bytes, newest, Some, owners);
             // A chunk of few values still costs the search for it, and the copying of their bytes.
             left = left.saturating_sub(values + 2 * CACHE_CHUNKS_PER_TURN);
-            self.spare = Some(bytes);
+            self.pool.give_back(bytes);
             self.vacant.push(number as u32);
         }
     }
@@ -68,7 +99,7 @@ impl Cache {
     /// Whether enough is dead that a chunk other than the current one must be sparse. Copying also needs a free chunk
     /// number, because a value that is not on disk yet must not be dropped.
     fn is_sparse(&self) -> bool {
-        self.bytes - self.live_bytes > self.bytes / CACHE_DEAD_PARTS + 2 * self.chunk_bytes
+        self.bytes - self.live_bytes > self.bytes / self.dead_parts + 2 * self.chunk_bytes
             && (self.chunks.len() < CHUNKS_MAX || !self.vacant.is_empty())
     }
 
@@ -82,6 +113,6 @@ impl Cache {
             Held::Large { .. } | Held::Pinned(_) => None,
         });
         let (live, number) = small.min()?;
-        (self.chunk_bytes - live > self.chunk_bytes / CACHE_DEAD_PARTS).then_some(number)
+        (self.chunk_bytes - live > self.chunk_bytes / self.dead_parts).then_some(number)
     }
 }

@@ -104,6 +104,7 @@ impl Model {
 
     fn compact(&mut self) {
         self.cache.compact_slice(&mut Holders { held: &mut self.held, written: 0 });
+        self.cache.release();
     }
 
     fn remove(&mut self, owner: Handle) {
