@@ -1,6 +1,6 @@
 //! New members that are unreachable, that die, or that come at a dead member's address.
 
-use super::bench::Bench;
+use super::bench::{Bench, SECTORS};
 use super::*;
 use crate::limits::JOIN_STALL_MS;
 use gtstore_protocol::ring::MemberState::{Joining, Lost, Normal, Removed};
@@ -47,6 +47,25 @@ fn a_new_node_gets_sectors_only_once_it_and_every_owner_hear_each_other() {
         settle(&mut bench);
         assert!(bench.state(6) == Normal && bench.copies(6) > 0);
     }
+}
+
+#[test]
+fn a_leave_that_is_applied_with_a_move_begins_once_the_new_node_that_it_needs_is_heard() {
+    let mut bench = Bench::of(Options { n: Some(3), ..Bench::options() }, 3, |_| "");
+    bench.deaf.insert((2, 4));
+    bench.join(4);
+    bench.pass(10_000);
+    let sector = gtstore_protocol::types::SectorId(0);
+    for change in [Change::Move { to: NodeId(2), first: sector, last: sector }, Change::Leave(NodeId(1))] {
+        bench.command(ClusterCommand::Stage(change));
+    }
+    bench.apply();
+    settle(&mut bench);
+    assert_eq!((bench.copies(1), bench.copies(4)), (SECTORS.into(), 0));
+    assert!(bench.manager.left_out.contains(&NodeId(4)), "nothing else would make it plan again");
+    bench.deaf.clear();
+    settle(&mut bench);
+    assert_eq!((bench.copies(1), bench.copies(4)), (0, SECTORS.into()));
 }
 
 #[test]
