@@ -183,11 +183,9 @@ impl Replica {
         if self.engine.is_disk_behind(durability) {
             return Err(Rejection::Overloaded);
         }
-        if !is_delete && self.pressure().refuses_puts() {
+        let is_full = || durability == Durability::Memory && self.engine.is_memory_full();
+        if !is_delete && (self.pressure().refuses_puts() || is_full()) {
             return Err(Rejection::OutOfMemory);
-        }
-        if durability == Durability::Memory && !is_delete && self.engine.is_memory_full() {
-            return Err(Rejection::Overloaded);
         }
         if self.space.takes(is_delete) {
             Ok(())

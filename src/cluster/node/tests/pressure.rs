@@ -117,6 +117,15 @@ fn copies_for_a_keyspace_in_memory_end_a_little_above_the_memory_for_values_and_
 }
 
 #[test]
+fn a_put_into_a_full_keyspace_in_memory_is_refused_as_by_a_full_node() {
+    let mut stage = in_memory();
+    stage.fill();
+    let refusal = stage.node.env.replica.check_space(false, Durability::Memory);
+    assert_eq!(refusal, Err(gtstore_protocol::wire::client::Rejection::OutOfMemory));
+    assert_eq!(stage.node.env.replica.check_space(true, Durability::Memory), Ok(()));
+}
+
+#[test]
 fn a_node_without_memory_for_what_it_lacks_does_not_have_all_of_it_sent_in_every_round() {
     let mut stage = in_memory();
     stage.fill();
