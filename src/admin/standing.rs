@@ -73,10 +73,18 @@ pub fn advice(status: &ClusterStatus, names: &Names) -> Option<String> {
              its log says\n'safe to stop', or when it is no longer in this table."
         )
     });
-    let lost = named(MemberState::Lost).map(|ids| {
-        format!(
-            "Evicted: node {ids}: it cannot rejoin; with an empty directory its machine joins as a new node."
-        )
+    let lost = status.nodes.iter().filter(|node| node.state == MemberState::Lost).map(|lost| {
+        let id = names.label(lost.node);
+        let is_namesake = |it: &&NodeStatus| {
+            let has_name = names.of(lost.node).is_some_and(|name| names.of(it.node) == Some(name));
+            it.node > lost.node && it.state == MemberState::Joining && (it.addr == lost.addr || has_name)
+        };
+        match status.nodes.iter().find(is_namesake) {
+            Some(new) => format!("Evicted: node {id}: node {} takes its place.", names.label(new.node)),
+            None => format!(
+                "Evicted: node {id}: it cannot rejoin; with an empty directory its machine joins as a new node."
+            ),
+        }
     });
     let dead = status.nodes.iter().find(|node| node.health == Health::Down && node.sectors.0 > 0);
     // A node at another member's address is meant to succeed that one and no other, as a finding says.
@@ -91,7 +99,7 @@ pub fn advice(status: &ClusterStatus, names: &Names) -> Option<String> {
              replace {dead} {new} --apply'."
         )
     });
-    let lines: Vec<String> = [successor, waiting, leaving, lost].into_iter().flatten().collect();
+    let lines: Vec<String> = [successor, waiting, leaving].into_iter().flatten().chain(lost).collect();
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
@@ -125,6 +133,9 @@ mod tests {
         let said = advice(&status(others.to_vec()), &Names::default()).unwrap();
         assert!(said.starts_with("Waiting: node 4, 5: owns nothing"), "{said}");
         assert!(said.contains("\nEvicted: node 2: it cannot rejoin"), "{said}");
+        let successor = NodeStatus { addr: "n2:1".to_owned(), ..node(6, MemberState::Joining) };
+        let said = advice(&status(vec![node(2, MemberState::Lost), successor]), &Names::default());
+        assert_eq!(said.unwrap(), "Evicted: node 2: node 6 takes its place.");
     }
 
     #[test]

@@ -17,7 +17,7 @@ use gtstore_admin::plan::{called_off, weights};
 use gtstore_admin::survey::Replies;
 use gtstore_client::store::unexpected;
 use gtstore_client::{ErrorKind, Store, Target};
-use gtstore_protocol::ring::change::{enact, stage};
+use gtstore_protocol::ring::change::{enact, repeats_evictions, stage};
 use gtstore_protocol::ring::{Change, ChangeError, Table};
 use gtstore_protocol::text::counted;
 use gtstore_protocol::types::{Epoch, NodeId};
@@ -64,7 +64,8 @@ fn look(store: &mut Store) -> Result<Outlook, Failure> {
     let obstacle = (!plan.obstacle.is_empty()).then(|| ChangeError::Other(plan.obstacle.clone()));
     let losses = losses(&table, &evicted_by(&plan.staged), &Replies::new());
     let names = ask_names(store, Target::Manager);
-    Ok(Outlook { plan, names, obstacle, weights: weights(&table), losses, ..Outlook::default() })
+    let is_repeated = repeats_evictions(&table);
+    Ok(Outlook { plan, names, obstacle, is_repeated, weights: weights(&table), losses, ..Outlook::default() })
 }
 
 /// Sends a command to the manager. The manager has replied a moment ago, so a missing reply means that the outcome is
@@ -170,6 +171,16 @@ pub(crate) fn stage_all(
     let dead = evicted_by(&changes);
     check_silent(store, &table, &dead)?;
     check(&table, &changes, applies)?;
+    // Without `--apply` it is staged all the same, because a script's `cluster apply` follows.
+    if applies
+        && table.staged.is_empty()
+        && repeats_evictions(&Table { staged: changes.clone(), ..table.clone() })
+    {
+        let outlook = Outlook { is_applied: true, ..look(store)? };
+        outlook.print(out, &outlook.evicted_already())?;
+        certificate_note(store, &dead).into_iter().for_each(say);
+        return Ok(());
+    }
     if applies {
         confirm_loss(store, &table, &dead, yes)?;
     }

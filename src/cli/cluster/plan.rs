@@ -22,6 +22,8 @@ pub(super) struct Outlook {
     pub(super) obstacle: Option<ChangeError>,
     /// Whether this command applied the plan.
     pub(super) is_applied: bool,
+    /// Whether the staged changes only replace nodes that are evicted already.
+    pub(super) is_repeated: bool,
     /// The cluster-wide transfer rate that the user gave for the time estimate.
     pub(super) bytes_per_second: Option<u64>,
     /// The members' weights, including staged changes.
@@ -47,7 +49,7 @@ impl Outlook {
                 plan.epoch
             );
         }
-        if self.obstacle.is_some() {
+        if self.obstacle.is_some() || self.is_repeated {
             return self.staged_text() + &self.what_next(false);
         }
         let hint = "How long that takes is told with --bytes-per-second SIZE, and measured by 'gtstore cluster \
@@ -99,12 +101,21 @@ impl Outlook {
             let why = self.names.label_text(&why.to_string());
             return format!("It cannot be carried out now: {why}.\nTo forget it: gtstore cluster revert\n");
         }
+        if self.is_repeated {
+            return format!("{}To forget it: gtstore cluster revert\n", self.evicted_already());
+        }
         let look = if looks { "To look at it:    gtstore cluster plan\n" } else { "" };
         format!(
             "Nothing is changed yet.\n{look}\
              To carry it out:  gtstore cluster apply --epoch {}\nTo forget it:     gtstore cluster revert\n",
             self.plan.epoch
         )
+    }
+
+    /// Says that a replacement is not needed, and what is left of the rebuild.
+    pub(super) fn evicted_already(&self) -> String {
+        let rebuild = if self.plan.moves > 0 { self.under_way() } else { String::new() };
+        format!("The eviction has happened already, so this changes nothing.\n{rebuild}")
     }
 
     /// Summarises the moves of an applied plan.

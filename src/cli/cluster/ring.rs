@@ -10,7 +10,7 @@ use crate::suggest;
 use gtstore_admin::diagnosis::explain_damage;
 use gtstore_admin::json::{json_owners, json_shares, share};
 use gtstore_admin::plan::WEIGHT_USUAL;
-use gtstore_admin::standing::state_letters;
+use gtstore_admin::standing::{LETTERS, state_letters};
 use gtstore_admin::status::Known;
 use gtstore_client::{Store, Target};
 use gtstore_protocol::ring::{Slot, hash_slot};
@@ -57,7 +57,7 @@ pub(crate) fn ring(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     headings.extend(has_weights.then_some("Weight"));
     out.rows(&headings, &[0, 3, 4, 5, 6, 7], rows)?;
     if out.format == Format::Table {
-        writeln!(out)?;
+        writeln!(out, "\n{}", LETTERS.replace("; ", "\n       "))?;
         if keys > 0 {
             let fullest = told.iter().copied().max().unwrap_or(0) as f64;
             let mean = keys as f64 / told.len() as f64;

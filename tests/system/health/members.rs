@@ -123,6 +123,8 @@ fn replacing_one_of_three_nodes_moves_only_its_copies_and_names_its_certificate(
     let plan: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!([&plan["moves"], &plan["nodes"][3]["gets"]], [64, 64], "{plan}");
     wait_until("a healthy cluster", || cluster.run(&["health"]).status.success().then_some(()));
+    let again = cluster.ok(&["cluster", "replace", &dead, "4", "--apply"]);
+    assert_eq!(again.trim(), "The eviction has happened already, so this changes nothing.");
 }
 
 /// The owners of the key `{t}k`.
