@@ -200,6 +200,24 @@ fn over_http_an_erasure_is_posted_and_then_polled_for_its_receipt() {
 }
 
 #[test]
+fn an_erasure_whose_server_has_stopped_is_never_reported_as_done() {
+    // The default wait before reaping keeps the erasure running.
+    let mut cluster = Cluster::with_node_args(1, 1, &[]);
+    cluster.store().put(SECRET, SECRET).unwrap();
+    let (mut other, body) =
+        (Http::to(&addr_of(&mut cluster.manager)), format!(r#"{{"keys": ["{SECRET}"]}}"#));
+    let begun = Http::to(&addr_of(&mut cluster.nodes[0])).ask("POST", "/v1/erasures", "", body.as_bytes());
+    let place = begun.header("Location").unwrap();
+    assert_eq!(other.get(&place).json()["state"], "running");
+    cluster.nodes[0].kill();
+    let silent = other.get(&place);
+    assert!(silent.status == 503 && silent.text().contains("post the erasure again"), "{}", silent.text());
+    cluster.start_node(0);
+    let lost = wait_until("the node's answer", || Some(other.get(&place)).filter(|it| it.status != 503));
+    assert!(lost.status == 404 && lost.text().contains("post it again"), "{}", lost.text());
+}
+
+#[test]
 fn a_secure_cluster_audits_an_erasure_without_its_keys() {
     let mut cluster = Cluster::secure(0, 1);
     cluster.add_secure_node(NODE_ARGS);

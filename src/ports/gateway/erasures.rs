@@ -191,7 +191,9 @@ fn piece_among(replies: &[Result<Told, NoReply>]) -> Result<&Bytes, Response> {
 }
 
 fn unknown() -> Response {
-    problem(404, "unknown_erasure", "no such erasure is known; if its server has restarted, post it again")
+    let text = "no such erasure is known, so its keys may not be erased: post it again. An erasure ends when the \
+                server that began it stops";
+    problem(404, "unknown_erasure", text)
 }
 
 fn read(body: Value) -> Result<Erasure, String> {
