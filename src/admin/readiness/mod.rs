@@ -9,17 +9,21 @@
 //! ```
 //! A node returns to `starting` only to take another's place, so another node's restart does not make it unready. A
 //! manager must vote in its group. It forwards HTTP requests to nodes, so it is also unready while those cannot serve.
+//!
+//! A node that refuses puts still serves reads and deletes, so it is ready. Only `/readyz/drain` counts that, and only
+//! at the first of such nodes, because nodes tend to fill up together.
 
 use super::finding::names;
 use super::standing::{is_served, joined};
 use crate::limits::READY_ALONE_AFTER_MS;
 use gtstore_protocol::ring::{MemberState, Slot, Table};
-use gtstore_protocol::types::{Health, Instant, NodeId};
+use gtstore_protocol::types::{Health, Instant, NodeId, Room};
 use gtstore_protocol::wire::SelfReport;
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 use gtstore_protocol::wire::group::GroupView;
 use std::collections::BTreeSet;
 
+const NO_ROOM: &str = "it refuses puts for lack of disk space or memory, so stop no other node";
 const HELD_UP: &str = "it cannot store its table: its disk is full or stalled, or too few managers answer";
 
 /// What a process knows when it is asked.
@@ -81,7 +85,8 @@ impl Readiness {
         reasons.extend(succession);
         let Some(why) = facts.cannot_serve() else {
             self.has_recovered = reasons.is_empty();
-            return Verdict { reasons, note: facts.missing_owners().filter(|_| self.has_recovered) };
+            let note = facts.missing_owners().or_else(|| facts.lacks_room().then(|| NO_ROOM.to_owned()));
+            return Verdict { reasons, note: note.filter(|_| self.has_recovered) };
         };
         // An orchestrator may start the next node only once this one is ready, so a node that waits for the others
         // reports ready. That is harmless, since no other node could serve the requests.
@@ -116,7 +121,39 @@ impl Readiness {
     }
 }
 
+impl Verdict {
+    /// The answer of `/readyz/drain` at a ready node, given the reports of its [`Facts::earlier_owners`]. One that has
+    /// not replied may be the unready one.
+    #[must_use]
+    pub fn for_drain(self, earlier: &[Option<SelfReport>]) -> Self {
+        match earlier.iter().all(|report| report.as_ref().is_some_and(|report| !lacks_memory(report))) {
+            true => Self { reasons: vec![NO_ROOM.to_owned()], note: None },
+            false => self,
+        }
+    }
+}
+
 impl Facts {
+    /// The addresses of the owners with lower numbers, if this node must hold up a drain unless one of them is out of
+    /// memory. `None` if it has room, if another server holds the drain up already, or if no other node could serve.
+    #[must_use]
+    pub fn earlier_owners(&self) -> Option<Vec<String>> {
+        let earlier = || self.other_owners().filter(|row| row.node < self.status.observer);
+        let is_due = self.lacks_room()
+            && self.other_owners().next().is_some()
+            && self.other_owners().all(|row| row.health == Health::Up)
+            && earlier().all(|row| row.vitals.room == Room::Enough);
+        is_due.then(|| earlier().map(|row| row.addr.clone()).collect())
+    }
+
+    /// Whether this node holds sectors, and refuses puts.
+    fn lacks_room(&self) -> bool {
+        let own = self.status.nodes.iter().find(|row| row.node == self.status.observer && row.sectors.0 > 0);
+        own.is_some_and(|own| {
+            own.vitals.room != Room::Enough || self.report.as_ref().is_some_and(lacks_memory)
+        })
+    }
+
     fn cannot_serve(&self) -> Option<String> {
         match self.table.as_ref().filter(|_| self.status.serving) {
             None => Some("the cluster does not serve yet".to_owned()),
@@ -210,6 +247,10 @@ impl Facts {
         };
         is_short && !is_down(manager, self.status.observer)
     }
+}
+
+fn lacks_memory(report: &SelfReport) -> bool {
+    report.memory.is_some_and(|memory| memory.pressure.refuses_puts())
 }
 
 fn is_down(status: &ClusterStatus, node: NodeId) -> bool {

@@ -1,6 +1,7 @@
 //! Tests of the readiness of nodes and managers in made-up situations.
 
 use super::*;
+use gtstore_protocol::memory::{MemoryFigures, Pressure};
 use gtstore_protocol::ring::Sector;
 use gtstore_protocol::types::{ClusterId, DiskUuid, Epoch, Incarnation, KeyspaceId, SectorId};
 use gtstore_protocol::wire::Vitals;
@@ -174,6 +175,36 @@ fn a_starting_node_waits_for_a_repair_that_the_others_can_make() {
     assert_eq!(are_ready(0, looks), [false, true, true]);
     assert_eq!(are_ready(0, [damaged(&[UP; 3], 1)]), [true]);
     assert_eq!(are_ready(0, [damaged(&[UP, UP, DOWN], 0)]), [true]);
+}
+
+/// The nodes that hold up a drain, given those that are out of disk space and out of memory. All are ready.
+fn holding_up_a_drain(healths: &[Health], no_disk: &[u32], no_memory: &[u32]) -> Vec<u32> {
+    let report = |node: u32| {
+        let memory = MemoryFigures { pressure: Pressure::Short, ..MemoryFigures::default() };
+        Some(SelfReport { memory: no_memory.contains(&node).then_some(memory), ..Default::default() })
+    };
+    let holds_up = |&node: &u32| {
+        let mut facts = Facts { status: status(node, healths), report: report(node), ..facts(&[], &[]) };
+        no_disk.iter().for_each(|&full| facts.status.nodes[full as usize - 1].vitals.room = Room::Low);
+        let verdict = Readiness::default().judge(&facts, Instant(1));
+        assert!(verdict.reasons.is_empty(), "{verdict:?}");
+        let Some(earlier) = facts.earlier_owners() else { return false };
+        let reports: Vec<_> = (1..).take(earlier.len()).map(report).collect();
+        !verdict.for_drain(&reports).reasons.is_empty()
+    };
+    (1..).zip(healths).filter(|it| *it.1 == UP).map(|it| it.0).filter(holds_up).collect()
+}
+
+#[test]
+fn of_the_nodes_that_refuse_puts_only_the_first_holds_up_a_drain_and_none_beside_a_dead_node() {
+    assert_eq!(holding_up_a_drain(&[UP; 3], &[], &[]), [0; 0]);
+    assert_eq!(holding_up_a_drain(&[UP; 3], &[2], &[]), [2]);
+    assert_eq!(holding_up_a_drain(&[UP; 3], &[], &[3]), [3]);
+    assert_eq!(holding_up_a_drain(&[UP; 3], &[3], &[2]), [2]);
+    assert_eq!(holding_up_a_drain(&[UP; 3], &[1, 2, 3], &[]), [1]);
+    assert_eq!(holding_up_a_drain(&[UP; 3], &[], &[1, 2, 3]), [1]);
+    assert_eq!(holding_up_a_drain(&[UP, UP, DOWN], &[1], &[2]), [0; 0]);
+    assert_eq!(Verdict::default().for_drain(&[None]), Verdict::default(), "an earlier node is silent");
 }
 
 /// The facts of manager 1, whose nodes are up. Managers 1, 2 and so on have these states.

@@ -5,7 +5,7 @@ use super::driver::run;
 use super::keys::{json, respond};
 use super::problem::problem;
 use super::{Answered, Gateway, Next};
-use crate::limits::READY_MANAGER_WAIT_MS;
+use crate::limits::READY_WAIT_MS;
 use gtstore_admin::checkup::Checkup;
 use gtstore_admin::json::object;
 use gtstore_admin::outlook::json_outlook;
@@ -52,7 +52,7 @@ pub(super) fn ask_survey(
 pub fn answer_while_recovering(request: &Request) -> Option<Response> {
     let response = match (request.method, &request.target()[..]) {
         (Method::Get | Method::Head | Method::Options, b"/healthz") | (Method::Options, b"/") => ok(),
-        (Method::Get | Method::Head | Method::Options, b"/readyz") => {
+        (Method::Get | Method::Head | Method::Options, b"/readyz" | b"/readyz/drain") => {
             readiness(Verdict { reasons: vec!["this node is reading its log back".to_owned()], note: None })
         }
         _ => return None,
@@ -79,6 +79,21 @@ pub(super) fn alive() -> Answered {
 /// `GET /readyz`: whether this process should be sent requests and can cover for another's stop, and if not, why.
 pub(super) fn ready() -> Answered {
     ask_readiness(|_, verdict| Ok(Next::Respond(readiness(verdict))))
+}
+
+/// `GET /readyz/drain`: as `/readyz`, but one of the nodes that refuse puts is not ready.
+pub(super) fn ready_for_drain() -> Answered {
+    ask_readiness(|facts, verdict| {
+        let Some(earlier) = facts.earlier_owners().filter(|_| verdict.reasons.is_empty()) else {
+            return Ok(Next::Respond(readiness(verdict)));
+        };
+        let question = survey::self_report();
+        let calls = earlier.into_iter().map(|addr| question.call(Target::Addr(addr))).collect();
+        ask_all(calls, READY_WAIT_MS, move |_, _, outcomes| {
+            let reports: Vec<_> = outcomes.into_iter().map(|outcome| question.read(outcome).ok()).collect();
+            Ok(Next::Respond(readiness(verdict.for_drain(&reports))))
+        })
+    })
 }
 
 /// `GET /readyz/group`: whether this manager votes in its group, whatever the nodes do.
@@ -108,7 +123,7 @@ pub(super) fn ask_readiness(then: impl FnOnce(Facts, Verdict) -> Answered + Send
             return judge(gateway, now, facts);
         }
         let question = survey::status();
-        Next::ask(question.call(Target::Manager), READY_MANAGER_WAIT_MS, move |gateway, now, outcome| {
+        Next::ask(question.call(Target::Manager), READY_WAIT_MS, move |gateway, now, outcome| {
             // A manager that was started with an empty directory knows nothing of this cluster.
             facts.manager =
                 question.read(outcome).ok().filter(|view| view.cluster_id == facts.status.cluster_id);

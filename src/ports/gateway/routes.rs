@@ -36,6 +36,7 @@ const ROUTES: &[Route] = &[
     route("/v1/kv/*", LOGIN, OfKey(Own, |it| kv::kv(it.request, it.rest, it.params, it.now.wall))),
     route("/healthz", Need::Nothing, Bare(Probe, |_| checkup::alive())),
     route("/readyz", Need::Nothing, Bare(Probe, |_| checkup::ready())),
+    route("/readyz/drain", Need::Nothing, Bare(Probe, |_| checkup::ready_for_drain())),
     route("/readyz/group", Need::Nothing, Bare(Probe, |it| checkup::ready_in_group(it.gateway))),
     route("/v1/siblings/*", LOGIN, OfKey(Read, |it| keys::siblings(it.rest, it.params))),
     route("/v1/owners/*", LOGIN, OfKey(Read, |it| keys::owners(it.rest, it.params))),

@@ -251,3 +251,26 @@ fn a_node_that_reads_its_directory_back_is_alive_and_not_ready_also_over_tls() {
     assert_eq!(early.answer("GET").status, 403, "a request that has waited needs TLS and a login as ever");
     wait_ready(&mut cluster.nodes);
 }
+
+#[test]
+fn one_of_two_full_nodes_holds_up_a_drain_and_both_stay_ready() {
+    let mut cluster = Cluster::new(0, 3);
+    cluster.add_node(&[]);
+    // More than any disk has.
+    (0..2).for_each(|_| cluster.add_node(&["--disk-reserve-bytes", "900000GiB"]));
+    cluster.settle();
+    wait_ready(&mut cluster.nodes);
+    wait_until("one node that holds up a drain", || {
+        let mut statuses: Vec<_> =
+            cluster.nodes.iter_mut().map(|it| http(it).get("/readyz/drain").status).collect();
+        statuses[1..].sort_unstable();
+        (statuses == [200, 200, 503]).then_some(())
+    });
+    for node in &mut cluster.nodes[1..] {
+        let said = http(node).get("/readyz").json();
+        assert!(
+            said["ready"] == true && said["note"].as_str().unwrap().ends_with("stop no other node"),
+            "{said}"
+        );
+    }
+}

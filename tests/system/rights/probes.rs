@@ -327,6 +327,7 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("GET", "/metrics", ""),
     ("GET", "/healthz", ""),
     ("GET", "/readyz", ""),
+    ("GET", "/readyz/drain", ""),
     ("GET", "/readyz/group", ""),
     ("GET", "/", ""),
     ("GET", "/?key=KEY", ""),

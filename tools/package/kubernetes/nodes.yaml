@@ -92,7 +92,8 @@ spec:
             - {name: native, containerPort: 7401}
             - {name: https, containerPort: 8401}
             - {name: redis, containerPort: 7379}
-          readinessProbe: {httpGet: {path: /readyz, port: https}, periodSeconds: 2, timeoutSeconds: 2}
+          # Unlike /readyz, it holds up a drain while a node is out of disk space or memory.
+          readinessProbe: {httpGet: {path: /readyz/drain, port: https}, periodSeconds: 2, timeoutSeconds: 2}
           # It is answered while the node reads its log back, so no startup probe is needed.
           livenessProbe: {httpGet: {path: /healthz, port: https}, timeoutSeconds: 5, failureThreshold: 6}
           # The Service still sends new connections for a moment after the pod's deletion, so SIGTERM is put off.
