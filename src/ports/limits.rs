@@ -132,8 +132,8 @@ pub(crate) const REDIS_NAME_BYTES_MAX: usize = 256;
 /// Most entries that the slow log can be set to keep.
 pub(crate) const REDIS_SLOWLOG_ENTRIES_MAX: usize = 4096;
 
-/// How long `/readyz` waits for the manager's view, in milliseconds. Orchestrators give a probe one second.
-pub(crate) const READY_MANAGER_WAIT_MS: u32 = 500;
+/// How long `/readyz` waits for another server, in milliseconds. Orchestrators give a probe one second.
+pub(crate) const READY_WAIT_MS: u32 = 500;
 
 /// The most votes that an HTTP follower of two-phase commit remembers. Each request takes two entries, and this covers
 /// more requests than a leader has in flight.
@@ -194,6 +194,10 @@ pub(crate) const TICKET_SEARCHES_MAX: usize = 32;
 pub(crate) const NEW_PASSWORDS_MAX: usize = 4;
 /// How long HTTP waits for its own manager's reply about access, in milliseconds. The web console waits longer.
 pub(crate) const ACCESS_REPLY_MS: u64 = 7000;
+/// How long a node waits for a manager's response about access, in milliseconds. The web console waits longer still.
+pub(crate) const RELAYED_REPLY_MS: u32 = 7500;
+/// Most requests about access that a manager serves for nodes at once.
+pub(crate) const RELAYED_REQUESTS_MAX: usize = 64;
 /// How long a server may take to search its audit, of up to 64 MiB.
 pub(crate) const AUDIT_SEARCH_MS: u32 = 3000;
 /// Default lifetime of a token.

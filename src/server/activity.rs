@@ -55,21 +55,23 @@ impl Server {
         mut node: Option<&mut Node>,
     ) {
         match self.answer_activity((conn, request), ask, node.as_deref_mut()) {
-            Ok(told) => self.net.send(conn, request, &ActivityReply::Told(told)),
-            Err(text) => self.net.send(conn, request, &ClientReply::Error(text)),
-        };
+            Ok(Some(told)) => drop(self.net.send(conn, request, &ActivityReply::Told(told))),
+            Ok(None) => {}
+            Err(text) => drop(self.net.send(conn, request, &ClientReply::Error(text))),
+        }
         node.into_iter().for_each(|node| self.tune_samplers(node));
     }
 
+    /// The answer; `None` if the service sends it later.
     fn answer_activity(
         &mut self,
         requester: (ConnId, RequestId),
         ask: Ask,
         node: Option<&mut Node>,
-    ) -> Result<Told, String> {
+    ) -> Result<Option<Told>, String> {
         let (now, threshold_us, origin) = (self.now.mono, self.slow_us(), self.origin_of(requester));
         let (node, recorder) = (node.ok_or("the manager has no keys"), &mut self.activity.recorder);
-        Ok(match ask {
+        Ok(Some(match ask {
             Ask::Slow { by_duration, limit } => {
                 Told::Slow { threshold_us, requests: recorder.slow(by_duration, limit) }
             }
@@ -89,6 +91,10 @@ impl Server {
             Ask::OpenTicket(ticket) => self.service.adopt_ticket(now, ticket),
             Ask::FindTicket(id) => self.service.find_ticket(now, id),
             Ask::CloseTicket(id) => self.service.close_ticket(now, id),
+            Ask::Access(relayed) => {
+                self.call(|service, cx| service.take_relayed(cx, requester, &relayed))?;
+                return Ok(None);
+            }
             Ask::Clients => {
                 let all = self.clients_but(requester.0);
                 Told::Clients {
@@ -107,7 +113,7 @@ impl Server {
                 meant.iter().for_each(|(conn, _)| self.net.end(*conn, &"an operator has disconnected it"));
                 Told::Disconnected(meant.len() as u32)
             }
-        })
+        }))
     }
 
     fn clients_but(&self, requester: ConnId) -> Vec<(ConnId, ClientGroup)> {

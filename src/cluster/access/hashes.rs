@@ -90,6 +90,12 @@ impl Field for Digest {
 }
 
 impl PasswordHash {
+    /// The salt, which is new whenever a password is set.
+    #[must_use]
+    pub fn salt(&self) -> u128 {
+        self.salt
+    }
+
     /// A hash that no password has. Checking against it makes an unknown user take as long as a known one.
     pub const NOBODY: Self = Self { cost: PASSWORD_COST, salt: 0, digest: Digest([0; 32]) };
 

@@ -187,12 +187,14 @@ fn permit_activity(caller: &Caller, ask: &Ask) -> Result<(), Refusal> {
     match ask {
         Ask::Slow { .. } | Ask::Keys | Ask::Follow { .. } => caller.permit_observing("activity"),
         Ask::Clients | Ask::Erasure { .. } => require(Need::Role(Role::Cluster)),
-        Ask::OpenTicket(_) | Ask::CloseTicket(_) | Ask::FindTicket(_) => match caller.principal() {
-            Principal::Member => Ok(()),
-            Principal::Stranger(_) | Principal::Anonymous | Principal::User(_) => {
-                require(Need::Role(Role::Admin))
+        Ask::OpenTicket(_) | Ask::CloseTicket(_) | Ask::FindTicket(_) | Ask::Access(_) => {
+            match caller.principal() {
+                Principal::Member => Ok(()),
+                Principal::Stranger(_) | Principal::Anonymous | Principal::User(_) => {
+                    require(Need::Role(Role::Admin))
+                }
             }
-        },
+        }
         Ask::Backups => require(Need::Role(Role::Backup)),
         Ask::Mirroring(mirror) => require(Need::Read(Keys::Prefix(&mirror.keyspace, b""))),
         Ask::Writes { keys, .. } => {

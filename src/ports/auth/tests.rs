@@ -127,7 +127,8 @@ impl Bench {
 fn issued(number: u128, login: &str) -> (SharedTicket, String) {
     let login = Secret::new(login.trim_start_matches("Authorization: ").trim_end());
     let issued = issue_ticket(1, [number, 0], &login).unwrap();
-    let ticket = SharedTicket { id: issued.id, user: 2, left_ms: TICKET_LIFETIME_MS, sealed: issued.sealed };
+    let ticket =
+        SharedTicket { id: issued.id, user: 2, salt: 1, left_ms: TICKET_LIFETIME_MS, sealed: issued.sealed };
     (ticket, format!("Authorization: Bearer {}\r\n", issued.text.expose()))
 }
 
@@ -343,6 +344,21 @@ fn a_new_user_with_the_name_and_password_of_a_dropped_one_gets_none_of_its_ticke
     bench.screen(asked(&header));
     bench.check();
     assert_eq!(bench.user(), None);
+}
+
+#[test]
+fn a_password_that_is_changed_back_revives_no_ticket_at_a_server_that_has_not_checked_it() {
+    let (mut bench, (ticket, header)) = (Bench::new(), issued(0, RIGHT));
+    bench.auth.adopt_ticket(bench.now.mono, ticket);
+    let mut list = bench.auth.gate.list().clone();
+    Arc::make_mut(list.users.last_mut().unwrap()).password =
+        PasswordHash::new(&Secret::new("right"), 2, (8, 1));
+    bench.with(|auth, cx| auth.set_list(cx, Arc::new(list)));
+    for (header, user) in [(header.as_str(), None), (RIGHT, Some("ann"))] {
+        bench.screen(asked(header));
+        bench.check();
+        assert_eq!(bench.user().as_deref(), user);
+    }
 }
 
 #[test]

@@ -33,6 +33,7 @@ struct Ticket {
     login: Option<Shown>,
     sealed: Bytes,
     user: u128,
+    salt: u128,
     expires: Instant,
     used: Instant,
     /// When the ticket was last passed to the other servers, or received from one.
@@ -58,15 +59,23 @@ pub enum Errand {
 }
 
 impl Ticket {
-    fn new(now: Instant, SharedTicket { user, left_ms, sealed, .. }: SharedTicket) -> Self {
+    fn new(now: Instant, SharedTicket { user, salt, left_ms, sealed, .. }: SharedTicket) -> Self {
         let expires = now.after_ms(left_ms.min(TICKET_LIFETIME_MS));
         // The bytes must not pin the receive buffer.
-        Self { login: None, sealed: Bytes::copy_from_slice(&sealed), user, expires, used: now, shared: now }
+        Self {
+            login: None,
+            sealed: Bytes::copy_from_slice(&sealed),
+            user,
+            salt,
+            expires,
+            used: now,
+            shared: now,
+        }
     }
 
     fn for_others(&self, now: Instant, id: TicketId) -> SharedTicket {
         let left_ms = self.expires.micros_since(now) / 1000;
-        SharedTicket { id, user: self.user, left_ms, sealed: self.sealed.clone() }
+        SharedTicket { id, user: self.user, salt: self.salt, left_ms, sealed: self.sealed.clone() }
     }
 
     fn ends(&self) -> Instant {
@@ -91,10 +100,10 @@ impl Tickets {
     }
 
     /// Records the result of checking a ticket's login, and returns the login that counts. The ticket may have ended
-    /// during the check, or a new user may have got the name and the password. A refusal is not kept, because this
-    /// server's access list may be behind.
+    /// during the check, a new user may have got the name and the password, or the password may have been changed and
+    /// changed back. A refusal is not kept, because this server's access list may be behind.
     pub(super) fn note_checked(&mut self, id: TicketId, login: Shown) -> Shown {
-        let is_of = |ticket: &Ticket| !matches!(login, Shown::Password { user, .. } if user != ticket.user);
+        let is_of = |ticket: &Ticket| !matches!(login, Shown::Password { user, hash } if (user, hash.salt()) != (ticket.user, ticket.salt));
         match (self.open.get_mut(&id).filter(|ticket| is_of(ticket)), &login) {
             (_, Shown::Nothing | Shown::Refused(_)) => login,
             (Some(ticket), Shown::Token(_) | Shown::Password { .. }) => {

@@ -15,6 +15,7 @@
 mod access;
 mod activity;
 mod history;
+mod relayed;
 mod visiting;
 mod watching;
 
@@ -42,6 +43,7 @@ use gtstore_protocol::secret::Secret;
 use gtstore_protocol::transport::{NetEvent, RedisEvent, Unsent};
 use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::activity::ActivityReply;
 use gtstore_protocol::wire::backup::BackupRequest;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Request as Meant, v1};
 use gtstore_protocol::wire::codec::{DecodeError, Writer};
@@ -50,6 +52,7 @@ use gtstore_protocol::wire::hello::{Hello, Role};
 use gtstore_protocol::wire::local::{self, ChannelEvent, Flushed, KeyPage, LocalRequest};
 use gtstore_protocol::wire::relay::{RelayReply, RelayRequest};
 use gtstore_protocol::wire::watch::{WatchReply, WatchRequest};
+use relayed::Relayed;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -64,6 +67,7 @@ pub struct Service {
     http: Option<SocketAddr>,
     redis: Option<redis::Port>,
     visits: Visits,
+    relayed: Relayed,
     watches: Watches,
     /// The Hello of each accepted native connection.
     accepted: AHashMap<ConnId, Hello>,
@@ -107,6 +111,8 @@ pub enum Output {
     Watched { name: watch::Name, message: WatchReply },
     /// Reply to the Redis commands that a manager has relayed.
     Relayed { conn: ConnId, request: RequestId, message: RelayReply },
+    /// Reply to a request about access that a node has passed on.
+    RelayedResponse { conn: ConnId, request: RequestId, message: Box<ActivityReply> },
     /// Dial, send on or close the connection over which a manager's gateway watches keys at a node.
     Link(watcher::Link),
     /// Carry out an order on one of the connections that the gateway opens directly to other servers.
@@ -146,6 +152,7 @@ impl Service {
             http,
             redis,
             visits: Visits::default(),
+            relayed: Relayed::default(),
             accepted: AHashMap::new(),
             wanted: Vec::new(),
             lag_us: 0,
@@ -202,7 +209,9 @@ impl Service {
         events: &mut Vec<NetEvent>,
     ) {
         (self.lag_us, self.look_at) = (lag_us, cx.now.mono.after_ms(LOOK_EVERY_MS));
+        self.relayed.take_arrived(events);
         self.in_auth(cx, |auth, cx| auth.screen(cx, table, checked.iter().copied(), events));
+        self.serve_relayed(cx, events);
         self.run_errands(cx);
     }
 
@@ -426,6 +435,7 @@ impl Service {
             gateway.map(|_| self.look_at),
             redis,
             self.visits.deadline(),
+            self.relayed.deadline(),
             self.watches.deadline(),
         ];
         deadlines.into_iter().flatten().chain(self.auth.deadline()).min()
@@ -496,7 +506,8 @@ impl Service {
         act: impl FnOnce(&mut Authenticator, &mut auth::Context<'_>),
     ) {
         let mut out = Vec::new();
-        act(&mut self.auth, &mut auth::Context { now: cx.now, proof: cx.proof, out: &mut out });
+        let proof = |conn| (cx.proof)(conn).or_else(|| self.relayed.proof(conn));
+        act(&mut self.auth, &mut auth::Context { now: cx.now, proof: &proof, out: &mut out });
         for output in out {
             match (output, self.redis.as_mut().map(|redis| &mut redis.sessions)) {
                 (auth::Output::LoggedIn { conn, answer }, Some(sessions)) => {
@@ -523,7 +534,7 @@ impl Service {
                 // past the logout.
                 gateway::Output::Respond { conn, response } => {
                     let response = Response { is_private: self.auth.options.has_tls, ..response };
-                    cx.out.push(Output::Respond { conn, response });
+                    cx.out.push(self.deliver(conn, response));
                 }
                 gateway::Output::AccessOrder(order) => self.do_access_order(cx, order),
                 gateway::Output::Stream { conn, bytes } => cx.out.push(Output::Stream { conn, bytes }),

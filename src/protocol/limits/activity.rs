@@ -46,3 +46,5 @@ pub const MIRROR_REPORT_MS: u64 = 2000;
 pub const ERASURE_REPORT_BYTES_MAX: usize = 1 << 20;
 /// Most bytes of a ticket's encrypted login. The longest name and password take under 1 KiB in a header.
 pub const SEALED_LOGIN_BYTES_MAX: usize = 2048;
+/// Most bytes of a request for `/v1/access/` that a node passes to a manager, and of its response. That fits a frame.
+pub const RELAYED_BYTES_MAX: usize = 1 << 20;

@@ -6,7 +6,8 @@ use super::layout::{enums, messages, structs};
 use crate::certificate::Fingerprint;
 use crate::limits::KEY_BYTES_MAX;
 use crate::limits::activity::{
-    ERASURE_REPORT_BYTES_MAX, HELD_KEYS_MAX, PREVIEW_BYTES_MAX, ROWS_MAX, SEALED_LOGIN_BYTES_MAX,
+    ERASURE_REPORT_BYTES_MAX, HELD_KEYS_MAX, PREVIEW_BYTES_MAX, RELAYED_BYTES_MAX, ROWS_MAX,
+    SEALED_LOGIN_BYTES_MAX,
 };
 use crate::types::{Key, NodeId, WallMs};
 use bytes::Bytes;
@@ -59,6 +60,20 @@ pub enum Ask {
     CloseTicket(TicketId),
     /// A login of the web console that the asking server lacks. Needs level 11.
     FindTicket(TicketId),
+    /// Answer a request for `/v1/access/` that a node has received. Only a manager does. Needs level 11.
+    Access(RelayedRequest),
+}
+
+/// A whole HTTP request. It has its sender's login, so `Debug` hides it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct RelayedRequest {
+    pub bytes: Bytes,
+}
+
+impl std::fmt::Debug for RelayedRequest {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("RelayedRequest(..)")
+    }
 }
 
 /// What a server keeps of the text of a ticket, which is a login of the web console.
@@ -76,6 +91,8 @@ pub struct SharedTicket {
     pub id: TicketId,
     /// The id of the ticket's user. It grants nothing.
     pub user: u128,
+    /// The salt of that user's password at the login, or 0. It tells that password from a later one of the same text.
+    pub salt: u128,
     /// How long the ticket lasts at most.
     pub left_ms: u64,
     /// The login that the ticket stands for, encrypted with the ticket's text.
@@ -131,6 +148,11 @@ pub enum Told {
     TicketClosed,
     /// The ticket that was asked for. A server that lacks it answers [`Noted`](Self::Noted).
     Ticket(SharedTicket),
+    /// The response to a [`RelayedRequest`], in JSON. `body` is `None` if it is too long for a message.
+    Access {
+        status: u16,
+        body: Option<Bytes>,
+    },
 }
 
 /// A key or a prefix, with the name of its keyspace.
@@ -303,7 +325,8 @@ structs! {
     RunningBackup { cut, age_ms, idle_ms, shards_done, shards }
     Mirroring { keyspace: Text, target: Text, copy: Text, lag_ms, keys, origin }
     TicketId { issuer, digest }
-    SharedTicket { id, user, left_ms, sealed: Max<SEALED_LOGIN_BYTES_MAX> }
+    SharedTicket { id, user, salt, left_ms, sealed: Max<SEALED_LOGIN_BYTES_MAX> }
+    RelayedRequest { bytes: Max<RELAYED_BYTES_MAX> }
 }
 
 enums! {
@@ -320,6 +343,7 @@ enums! {
         10 => OpenTicket(ticket),
         11 => CloseTicket(id),
         12 => FindTicket(id),
+        13 => Access(request),
     }
     Told, "answer about activity" {
         1 => Slow { threshold_us, requests: Rows },
@@ -333,6 +357,7 @@ enums! {
         9 => Erasure { report: Optional<Max<ERASURE_REPORT_BYTES_MAX>> },
         10 => TicketClosed,
         11 => Ticket(ticket),
+        12 => Access { status, body: Optional<Max<RELAYED_BYTES_MAX>> },
     }
     Protocol, "protocol" { 1 => Native, 2 => Http, 3 => Redis }
     Awaited, "awaited event" { 0 => Unknown, 1 => Peer(node), 2 => LogWrite, 3 => DiskRead, 4 => Timer }

@@ -15,9 +15,6 @@ fn an_administrator_adds_a_reader_of_one_prefix_and_closes_the_cluster() {
     browser.press("Access");
     closed.change(Change::Open);
     assert_eq!(crate::http::client::Http::to(&closed.http[0]).get("/v1/kv/k").status, 404);
-    browser.press(&format!("Open the manager at {}", closed.http[1]));
-    browser.press("Log in");
-    log_in(&browser, "", &token);
     adds_a_reader(&browser, &closed);
 
     browser.resize(SCREENS[2].1, SCREENS[2].2);

@@ -53,9 +53,36 @@ fn a_ticket_works_at_every_server_and_ends_with_its_streams_when_its_login_does(
 
 #[test]
 fn a_manager_changes_users_tokens_and_certificates_in_the_name_of_an_administrator() {
+    administer_at(1);
+}
+
+#[test]
+fn a_node_passes_changes_of_users_tokens_and_certificates_on_to_a_manager() {
+    administer_at(0);
+}
+
+#[test]
+fn a_node_passes_on_passwords_and_tickets_and_says_when_no_manager_answers() {
     let mut closed = Closed::new();
-    let (root, [node, manager]) = (bearer(&closed.user("root", &["role admin"])), closed.http.clone());
-    let admin = |request: &str| ask(&manager, &root, &request.replacen(' ', " /v1/access/", 1));
+    let (token, [node, _]) = (closed.user("root", &["role admin"]), closed.http.clone());
+    let password = basic("root:root-secret");
+    let ticket = bearer(ok(ask(&node, &password, "POST /v1/session"))["ticket"].as_str().unwrap());
+    for login in [&password, &ticket] {
+        ok(ask(&node, login, "GET /v1/access/audit"));
+    }
+    let missing = ask(&node, &ticket, "DELETE /v1/access/users/bob");
+    assert_eq!((missing.status, missing.header("X-GTStore-Code").as_deref()), (404, Some("not_found")));
+    assert_eq!(ask(&node, &bearer(&closed.user("ann", &["read *"])), "GET /v1/access/users").status, 403);
+    closed.cluster.manager.kill();
+    assert_eq!(ask(&node, &bearer(&token), "PUT /v1/access/users/bob").status, 503);
+}
+
+/// Sends the requests about access to the node, which is server 0, or to the manager.
+fn administer_at(server: usize) {
+    let mut closed = Closed::new();
+    let (root, [_, manager]) = (bearer(&closed.user("root", &["role admin"])), closed.http.clone());
+    let addr = closed.http[server].clone();
+    let admin = |request: &str| ask(&addr, &root, &request.replacen(' ', " /v1/access/", 1));
     ok(admin(r#"PUT users/ann {"read": ["carts/ann:*"], "password": "long enough"}"#));
     ok(ask(&manager, &basic("ann:long enough"), "GET /v1/about"));
     let line = closed.cluster.manager.audited("changes", "ann; read carts/ann:*");
@@ -103,7 +130,6 @@ fn a_manager_changes_users_tokens_and_certificates_in_the_name_of_an_administrat
     ] {
         assert_eq!(admin(request).status, status, "{request}");
     }
-    assert_eq!(ask(&node, &root, "PUT /v1/access/users/bob").json()["code"], "manager_only");
 }
 
 #[test]

@@ -20,6 +20,7 @@ pub(super) fn requests() -> Vec<(&'static str, OperatorRequest)> {
         ("open ticket", Ask::OpenTicket(ticket())),
         ("close ticket", Ask::CloseTicket(ticket().id)),
         ("find ticket", Ask::FindTicket(ticket().id)),
+        ("access", Ask::Access(RelayedRequest { bytes: "GET".into() })),
     ];
     asks.map(|(name, ask)| (name, OperatorRequest::Activity(Box::new(ask)))).into()
 }
@@ -44,11 +45,12 @@ pub(super) fn replies() -> Vec<(&'static str, ActivityReply)> {
         ("erasure", Told::Erasure { report: Some("{}".into()) }),
         ("ticket closed", Told::TicketClosed),
         ("ticket", Told::Ticket(ticket())),
+        ("access", Told::Access { status: 200, body: Some("{}".into()) }),
     ];
     answers.map(|(name, told)| (name, ActivityReply::Told(told))).into()
 }
 
 fn ticket() -> SharedTicket {
     let id = TicketId { issuer: 1, digest: Fingerprint([2; 32]) };
-    SharedTicket { id, user: 3, left_ms: 4, sealed: "sealed".into() }
+    SharedTicket { id, user: 3, salt: 5, left_ms: 4, sealed: "sealed".into() }
 }

@@ -302,6 +302,7 @@ impl World {
             | Output::Events { .. }
             | Output::EndStream { .. }
             | Output::Relayed { .. }
+            | Output::RelayedResponse { .. }
             | Output::Direct(..)
             | Output::Link(_) => self.fatal.push(format!("no simulated client has asked for {output:?}")),
         }

@@ -1,13 +1,13 @@
 //! `/v1/access/...`, where an administrator reads and changes the access list, and `/v1/session`.
 //!
-//! Only a manager answers `/v1/access/`. Its state machine gets each request together with the HTTP caller, as it would
-//! from a native client. A node must never forward such a request: the manager would have to trust the node about who
-//! is asking.
+//! A manager's state machine gets each request for `/v1/access/` together with the HTTP caller, as it would from a
+//! native client. A node passes the request on with its login, so the manager need not trust it about who is asking.
 //!
 //! | file | owns |
 //! |---|---|
 //! | `users`, `certificates`, `security`, `audit` | the handlers |
 //! | `session` | the web console's login |
+//! | `relay` | a node's requests to a manager |
 //! | `fields` | the fields of a JSON body |
 //! | `servers` | the list of all servers |
 //! | `actions` | random numbers, and what the handlers need of the login service and the shell |
@@ -16,6 +16,7 @@ mod actions;
 mod audit;
 mod certificates;
 mod fields;
+mod relay;
 mod security;
 mod servers;
 mod session;
@@ -90,12 +91,13 @@ pub(super) fn answer(gateway: &Gateway, request: &Request, path: &Bytes, params:
     let name = decoded(&path.slice(split..))
         .map(text)
         .ok_or_else(|| wrong("the path has a % without two digits"))?;
-    let (host, is_node) = (request.header(Header::Host).map(text), gateway.options.holds_keys);
+    let (host, relayed) =
+        (request.header(Header::Host).map(text), gateway.options.holds_keys.then(|| request.clone()));
     let mut given = Given { name, params, fields: Fields::of(&request.body)?, host };
     Next::with_caller(move |caller| {
         caller.ok_or_else(no_tls)?;
-        if is_node {
-            return Err(problem(409, "manager_only", "only a manager answers this; see /v1/cluster/targets"));
+        if let Some(request) = relayed {
+            return relay::relay(method, request);
         }
         let next = handler(&mut given)?;
         given.params.finish().and(given.fields.finish()).map(|()| next)

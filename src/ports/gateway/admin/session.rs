@@ -11,6 +11,7 @@ use crate::gateway::operator::ask_gateways;
 use crate::gateway::problem::{other_method, wrong};
 use crate::gateway::{Answered, Gateway, Next};
 use crate::limits::{TICKET_IDLE_MS, TICKET_LIFETIME_MS};
+use gtstore_access::User;
 use gtstore_protocol::http::{Header, Method, Request};
 use gtstore_protocol::secret::Secret;
 use gtstore_protocol::wire::activity::{Ask, SharedTicket, TicketId, Told};
@@ -27,7 +28,7 @@ pub(in crate::gateway) fn session(gateway: &Gateway, request: &Request) -> Answe
     Next::with_caller(move |caller| {
         let caller = caller.ok_or_else(no_tls)?;
         match (opens, shown, caller.user().zip(header)) {
-            (true, None, Some((user, header))) => open(issuer, user.id, header),
+            (true, None, Some((user, header))) => open(issuer, user, header),
             // If a ticket could be exchanged for another ticket, a session would never expire.
             (true, ..) => Err(wrong("a session begins with a password or a token")),
             (false, Some(id), _) => close(id),
@@ -54,12 +55,14 @@ pub(in crate::gateway) fn run_errand(errand: Errand) -> Answered {
     })
 }
 
-fn open(issuer: u32, user: u128, header: Secret) -> Answered {
+fn open(issuer: u32, user: &User, header: Secret) -> Answered {
+    let (user, salt) = (user.id, user.password.map_or(0, |hash| hash.salt()));
     with_random(move |random| {
         let issued = issue_ticket(issuer, random, &header).ok_or_else(|| wrong("the login is too long"))?;
         let text = issued.text.expose();
         let body = json!({ "ticket": text, "lifetime_ms": TICKET_LIFETIME_MS, "idle_ms": TICKET_IDLE_MS });
-        let ticket = SharedTicket { id: issued.id, user, left_ms: TICKET_LIFETIME_MS, sealed: issued.sealed };
+        let ticket =
+            SharedTicket { id: issued.id, user, salt, left_ms: TICKET_LIFETIME_MS, sealed: issued.sealed };
         Ok(Next::Access(AccessAction::OpenTicket(Box::new(ticket), json(200, body))))
     })
 }

@@ -1,4 +1,4 @@
-// The Access view's pages, and what stands in their place on a node, or in a cluster without TLS.
+// The Access view's pages, and what stands in their place where a node cannot serve them, or without TLS.
 /// <reference path="types.d.ts" />
 
 import { address } from "../core/address.js";
@@ -34,7 +34,7 @@ export function access(page) {
   else framed(page, open);
 }
 
-/** A proxy in front of the nodes may send /v1/access to the managers.
+/** A node passes /v1/access on to a manager, except during an upgrade and for a login by certificate.
  * @param {Page} page @param {(page: Page) => void} open */
 async function atNode(page, open) {
   let isShown = true;
@@ -75,7 +75,7 @@ function elsewhere({ root, follow }) {
     const links = addrs?.map((addr) =>
       el("a.button", { href: `${location.protocol}//${addr}/${location.hash}` }, `Open the manager at ${addr}`),
     );
-    const why = "A node may not manage users or certificates, or read the audit, so a stolen node makes no admin.";
+    const why = "A node cannot pass this on to a manager during an upgrade, or for a login by certificate.";
     const none = notice("warn", "No manager with an HTTP port answers. See ", code("gtstore help user"), ".");
     const body = [el("p", null, why, " You log in again there."), el("div.buttons", null, links)];
     update(root, card("This is done at a manager", null, body, links?.length === 0 && none));

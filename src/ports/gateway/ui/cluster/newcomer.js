@@ -1,13 +1,13 @@
 // The command that starts a new node, with its invitation where the cluster has TLS.
 
-import { ask, get } from "../core/api.js";
+import { ask } from "../core/api.js";
 import { quoted } from "../core/format.js";
 import { known } from "../core/poll.js";
 import { hasRole } from "../core/rights.js";
 import { confirmAction } from "../parts/confirm.js";
-import { el, fill, update, VERBATIM } from "../parts/dom.js";
+import { el, fill, VERBATIM } from "../parts/dom.js";
 import { field } from "../parts/form.js";
-import { button, code, link, note, refusalNotice } from "../parts/widgets.js";
+import { button, code, note, refusalNotice } from "../parts/widgets.js";
 
 const LOOPBACK = /^(127\.|localhost:|\[::1\])/;
 const INVITE = "gtstore certs invite nodes 1";
@@ -28,7 +28,7 @@ export function startCommand(firstZone) {
   const hostField = field("Host of the new node", host, "As the other machines reach it.");
   const [line, answer, copy] = [el("pre.start"), el("output"), button("Copy", copyLine)];
   const hasTls = Boolean(known.about?.user || known.health?.members.some((it) => it.certificate_left_seconds !== null));
-  const invites = hasTls && hasRole("admin") && known.about?.node === 0 && button("Make an invitation", invite);
+  const invites = hasTls && hasRole("admin") && button("Make an invitation", invite);
   let invitation = "INVITATION";
 
   function draw() {
@@ -66,22 +66,9 @@ export function startCommand(firstZone) {
     }
   }
 
-  if (hasTls && !invites) explainInvitation(answer);
+  if (hasTls && !invites) fill(answer, note("An administrator gets the INVITATION with ", code(INVITE), "."));
   const fields = el("div.pair", null, hostField, field("Zone", zone, "Optional: copies go to different zones."));
   const how = el("p", null, "Run this on the new node's machine, in an empty directory:");
   const buttons = el("div.buttons", null, invites, copy);
   return { node: el("div.stack.newcomer", null, fields, how, line, buttons, answer), draw };
-}
-
-/** Only an administrator invites, and only at a manager.
- * @param {HTMLElement} place */
-async function explainInvitation(place) {
-  const words = ["An administrator gets the INVITATION with ", code(INVITE)];
-  fill(place, note(words, "."));
-  if (!hasRole("admin")) return;
-  /** @type {{targets: string[], labels: Record<string, string>}[]} */
-  const servers = await get("/v1/cluster/targets").catch(() => []);
-  const managers = servers.filter(({ labels }) => labels.gtstore_node === "manager").flatMap(({ targets }) => targets);
-  const links = managers.flatMap((addr) => [" ", link(`https://${addr}/${location.hash}`, addr)]);
-  if (links.length) update(place, note(words, ", or on a manager's web console:", links));
 }
