@@ -5,9 +5,12 @@ use super::io::{Lane, Output};
 use super::losses::Losses;
 use super::options::Options;
 use super::pending::{Owner, Pending, RowId, Wait};
+use super::pool::Pool;
 use super::seals::Seals;
 use super::view::{Renames, View};
-use crate::limits::{PENDING_BYTES_MAX, REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX};
+use crate::limits::{
+    PENDING_BYTES_MAX, POOL_BYTES_MAX, REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX,
+};
 use gtstore_protocol::limits::PENDING_ROWS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Now, RequestId};
@@ -28,6 +31,10 @@ pub struct Base {
     pub pending_bytes_max: usize,
     /// The bytes of replies that a leader may still build before the next reading of the memory.
     pub reply_room: usize,
+    /// [`POOL_BYTES_MAX`], lowered to suit the memory budget and the pressure on it.
+    pub pool_bytes_max: usize,
+    /// The values that reads of eventual keys hold while they wait for other owners.
+    pub read_pool: Pool,
     pub view: View,
     pub renames: Renames,
     pub seals: Seals,
@@ -60,6 +67,8 @@ impl Base {
         Self {
             pending_bytes_max: options.budget.cap(PENDING_BYTES_MAX),
             reply_room: usize::MAX,
+            pool_bytes_max: options.budget.cap(POOL_BYTES_MAX),
+            read_pool: Pool::default(),
             classes: options.classes,
             events: Vec::new(),
             losses: Losses::default(),

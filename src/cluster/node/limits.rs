@@ -62,10 +62,11 @@ pub(crate) const PLATEAU_GROWTH_PERCENT_MAX: u64 = 1;
 pub(crate) const MEMORY_HYSTERESIS_PERCENT: u64 = 5;
 /// Between two readings of the memory, a leader builds replies of the budget divided by this number.
 pub(crate) const REPLIES_BUDGET_PART: u64 = 32;
-/// A call that holds this many bytes from the disk needs a place to read more.
-pub(crate) const GATHERER_BYTES_MIN: usize = 2 << 20;
-/// There is one such place, and another for each this many bytes of the budget. A call may gather 16 MiB of pages.
-pub(crate) const GATHERER_BUDGET_BYTES: u64 = 256 << 20;
+/// Bytes of values that waiting requests hold, at which further ones get none. Strong requests and reads of eventual
+/// keys each have this much.
+pub(crate) const POOL_BYTES_MAX: usize = 256 << 20;
+/// A request may hold this many bytes of values without a share of a pool, so that it never waits behind large ones.
+pub(crate) const POOL_BYTES_FREE: usize = BATCHED_VALUE_BYTES_MAX;
 /// The share of the memory budget that the cache may fill up to. It is gone well before puts are refused.
 pub(crate) const CACHE_PERCENT_MAX: u64 = 65;
 /// The resident memory from which the cache grows no further, in percent.

@@ -96,7 +96,7 @@ pub(crate) const REDIS_BATCH_RUNS_MAX: usize = 1024;
 /// Most keys that a batch of several commands names. Its leader reads them all in one turn.
 pub(crate) const REDIS_BATCH_KEYS: usize = 4096;
 /// Bytes of replies, or of changed keys, at which a batch stops. The remaining commands are left to the next batch.
-pub(crate) const REDIS_RUNS_BYTES: usize = 2 << 20;
+pub const REDIS_RUNS_BYTES: usize = 2 << 20;
 /// Most bytes of the keys that one batch of pipelined commands changes. They must fit into one Paxos proposal.
 pub(crate) const REDIS_RUNS_CHANGED_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (4 << 20);
 /// A SET of a value this long goes as a put of its own, so that it is not copied with a batch.

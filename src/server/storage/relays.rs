@@ -2,14 +2,16 @@
 //!
 //! A link is one stream. If hundreds of clients read large values through one node, every write and probe of that node
 //! would wait until all those values have passed. Forwarded requests are answered in any order anyway.
+//!
+//! If the link is far behind as well, a large answer to a read is dropped, and the read is refused as overload.
 
 use crate::limits::HELD_RELAY_BYTES_MAX;
 use gtstore_net::sockets::Net;
 use gtstore_protocol::limits::{LARGE_WRITE_BYTES_MIN, READ_BYTES_PER_TURN};
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::{ConnId, RequestId};
-use gtstore_protocol::wire::client::{DataReply, DataResult};
-use gtstore_protocol::wire::peer::PeerReply;
+use gtstore_protocol::wire::client::{DataReply, DataResult, KeyResult, Rejection};
+use gtstore_protocol::wire::peer::{PeerReply, ReadReply, Refusal};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The large replies that wait for their links.
@@ -23,14 +25,15 @@ pub(super) struct Relays {
 impl Relays {
     /// Sends a reply to a peer, or holds it back. A closed connection is not an error.
     pub(super) fn send(&mut self, net: &mut Net, conn: ConnId, request: RequestId, reply: &PeerReply) {
-        let bytes = value_bytes(reply);
+        let (bytes, bytes_max) = (value_bytes(reply), self.budget.cap(HELD_RELAY_BYTES_MAX));
         // Beyond the cap, replies are queued directly. The connection then backs up, and the peer's requests are no
         // longer read.
-        let may_wait =
-            bytes > LARGE_WRITE_BYTES_MIN && self.bytes + bytes <= self.budget.cap(HELD_RELAY_BYTES_MAX);
+        let may_wait = bytes > LARGE_WRITE_BYTES_MIN && self.bytes + bytes <= bytes_max;
         if may_wait && (self.held.contains_key(&conn) || !has_room(net, conn)) {
             self.bytes += bytes;
             self.held.entry(conn).or_default().push_back((request, reply.clone()));
+        } else if let Some(refusal) = refusal_of(reply, bytes).filter(|_| net.queued(conn) > bytes_max) {
+            net.send(conn, request, &refusal);
         } else {
             net.send(conn, request, reply);
         }
@@ -60,6 +63,20 @@ fn has_room(net: &Net, conn: ConnId) -> bool {
     net.queued(conn) < READ_BYTES_PER_TURN
 }
 
+/// The refusal that may replace a large answer to a read. `bytes` are the reply's [`value_bytes`].
+fn refusal_of(reply: &PeerReply, bytes: usize) -> Option<PeerReply> {
+    if let PeerReply::Read(ReadReply::Held(object)) = reply {
+        return (object.value_bytes() > LARGE_WRITE_BYTES_MIN).then(|| Refusal::Overloaded.into());
+    }
+    let (PeerReply::Forwarded(reply) | PeerReply::Unconfirmed { reply, .. }) = reply else { return None };
+    let is_read = || match KeyResult::of(&reply.result) {
+        KeyResult::Redis(replies) => !replies.writes,
+        other => matches!(other, KeyResult::Found(_)),
+    };
+    (bytes > LARGE_WRITE_BYTES_MIN && is_read())
+        .then(|| PeerReply::Forwarded(DataReply::refused(Rejection::Overloaded.into())))
+}
+
 fn value_bytes(reply: &PeerReply) -> usize {
     let (PeerReply::Forwarded(reply) | PeerReply::Unconfirmed { reply, .. }) = reply else { return 0 };
     let DataReply { result: DataResult::Found { values, .. }, .. } = reply else { return 0 };
@@ -78,5 +95,17 @@ mod tests {
         let reply = DataReply { by, result: DataResult::Found { values, context } };
         let replies = [PeerReply::Forwarded(reply.clone()), PeerReply::Unconfirmed { reply, shards }];
         assert_eq!(replies.each_ref().map(value_bytes), [5, 5]);
+    }
+
+    #[test]
+    fn only_a_large_answer_to_a_read_may_be_dropped() {
+        let may_drop = |bytes: usize, writes| {
+            let result = DataResult::of_replies(vec![0; bytes].into(), writes);
+            let (by, shards) = Default::default();
+            let reply = PeerReply::Unconfirmed { reply: DataReply { by, result }, shards };
+            refusal_of(&reply, value_bytes(&reply)).is_some()
+        };
+        assert!(may_drop(LARGE_WRITE_BYTES_MIN + 1, false));
+        assert!(!may_drop(LARGE_WRITE_BYTES_MIN + 1, true) && !may_drop(LARGE_WRITE_BYTES_MIN, false));
     }
 }

@@ -61,6 +61,8 @@ pub(super) struct Host {
     pub(super) is_stalled: bool,
     /// Whether the host's disk returns damaged records.
     pub(super) is_rotten: bool,
+    /// The number of values that the host's disk was asked for.
+    pub(super) reads: usize,
     pub(super) clock_error_ms: i64,
 }
 
@@ -114,6 +116,7 @@ impl Host {
             boot_id,
             is_stalled: false,
             is_rotten: false,
+            reads: 0,
             clock_error_ms: 0,
         }
     }
@@ -457,6 +460,7 @@ impl Cluster {
         }
         self.comparisons +=
             usize::from(matches!(output, Output::Peer { message: PeerRequest::Compare { .. }, .. }));
+        self.host(id).reads += usize::from(matches!(output, Output::Read(ReadRequest::Value(_))));
         let (from, own) = (NodeId(id), (Kind::Other, id, id));
         match output {
             Output::PeerReply { conn: CALLER, request, message: PeerReply::Forwarded(reply) }

@@ -63,6 +63,8 @@ struct State<'a> {
     /// The value of each key, by its index in the batch. A value is out of date while its key has a working copy in
     /// `views`.
     held: Vec<Option<Held>>,
+    /// How many of the batch's keys the leader has read.
+    keys_read: usize,
     notes: Vec<Note>,
     views: Vec<(View<'a>, Reprieve)>,
     replies: Collector,
@@ -86,6 +88,7 @@ struct Note {
 
 impl Batch {
     /// Runs the batch. `held` has an item for each of [`Batch::keys`], which is `None` if that key cannot be used now.
+    /// If it is shorter, the commands on the remaining keys are left to a later batch.
     ///
     /// Changes to the pages of large collections are left in the page cache. If [a page was not in
     /// memory](PageCache::is_late), the results must be discarded. The commands still go on, so that one attempt
@@ -109,6 +112,7 @@ impl Batch {
             // A text that does not compile gives its error later, when it is run.
             self.texts.iter().for_each(|text| drop(scripts.learn(text)));
         }
+        let keys_read = held.len();
         held.resize(self.keys.len(), None);
         let mut state = State {
             batch: self,
@@ -118,6 +122,7 @@ impl Batch {
             joined: Joined::default(),
             notes: vec![Note::default(); held.len()],
             held,
+            keys_read,
             views: Vec::new(),
             replies: Collector::new(self, setting),
             digits: BytesMut::new(),
@@ -156,7 +161,8 @@ impl<'a> State<'a> {
     fn step(&mut self, step: &Step) -> Result<(), Stop> {
         let mentions = &self.batch.mentions[step.mentions.clone()];
         if mentions.iter().any(|it| self.held[it.place].is_none()) || (step.writes && !self.setting.writes) {
-            return Err(Stop::Barred);
+            let is_left_out = mentions.iter().any(|it| it.place >= self.keys_read);
+            return Err(if is_left_out { Stop::Full } else { Stop::Barred });
         }
         let may_write =
             || self.changed_bytes + self.page_bytes() < REDIS_RUNS_BYTES && self.replies.can_keep_write();

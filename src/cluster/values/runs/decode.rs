@@ -136,6 +136,14 @@ impl Batch {
         &self.keys
     }
 
+    /// The keys behind the first `count` that a command needs, if it is the first to name one of those `count`.
+    #[must_use]
+    pub fn rest_of_command(&self, count: usize) -> &[BatchKey] {
+        let end_of = |step: &Step| self.mentions[step.mentions.clone()].iter().map(|it| it.place + 1).max();
+        let end = self.steps.iter().filter_map(end_of).find(|&end| end >= count);
+        end.and_then(|end| self.keys.get(count..end)).unwrap_or_default()
+    }
+
     /// Whether the batch may use keys that it does not name.
     #[must_use]
     pub fn reaches(&self) -> bool {

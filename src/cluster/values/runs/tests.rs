@@ -119,6 +119,18 @@ fn a_run_stops_at_a_key_that_cannot_be_used_and_others_go_on() {
 }
 
 #[test]
+fn commands_on_keys_that_were_not_read_are_left_to_a_later_batch() {
+    let runs = [commands(&["GET a", "MGET b a c d"]), commands(&["GET e"]), commands(&["GET a"])];
+    let batch = Batch::decode(&encoded(&runs)).unwrap();
+    assert_eq!([1, 2, 3, 4].map(|count| batch.rest_of_command(count).len()), [0, 2, 1, 0]);
+    let ran = batch.run(vec![Some(Held { stored: None, version: 1 })], SETTING, None);
+    assert_eq!(
+        replies(&ran.replies.all),
+        [(vec![Reply::Nil], false), (vec![], false), (vec![Reply::Nil], false)]
+    );
+}
+
+#[test]
 fn a_write_does_not_overtake_an_earlier_one_of_its_pipeline_that_waits_for_a_key() {
     for (planted, written) in
         [(Planted::NONE, &["a"][..]), (Planted::one(Mutant::RunPastUnusableKey), &["a", "c"])]

@@ -64,7 +64,7 @@ pub use io::{
     Watched,
 };
 
-use crate::limits::{REDIS_FAN_OUT_MAX, REDIS_FETCHES_MAX, REDIS_SHARED_WORKS_MAX};
+use crate::limits::{REDIS_FAN_OUT_MAX, REDIS_FETCHES_MAX, REDIS_GATHERED_BYTES_MAX, REDIS_SHARED_WORKS_MAX};
 use ask::{Answer, Ask};
 use batches::{Batches, EndedRun, ReplyTo, SendContext, Submission};
 use direct::Direct;
@@ -72,7 +72,7 @@ use errors::UNEXPECTED;
 use eventual::Eventual;
 use flights::{Failed, Flights, Owner};
 use general::general_task;
-use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
+use gtstore_protocol::limits::{FRAME_BYTES_FREE, REDIS_REPLY_BYTES_MAX};
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::splitmix::SplitMix;
 use gtstore_protocol::types::{Instant, RequestId};
@@ -113,6 +113,8 @@ pub struct Runner {
     scripts: Interpreter,
     /// The node's memory budget, as of the latest step of a task.
     budget: Budget,
+    /// The sum of all tasks' [`Running::bytes`].
+    gathered_bytes: usize,
 }
 
 /// A task in progress, with the requests of its current step.
@@ -132,6 +134,8 @@ struct Running {
     answers: Vec<Option<Answer>>,
     /// The bytes of the values in the step's answers so far.
     bytes: usize,
+    /// Whether none of the step's requests writes.
+    only_reads: bool,
     /// The first refusal among the step's requests. No further ones are started after it.
     failure: Option<Rejection>,
     is_abandoned: bool,
@@ -152,6 +156,7 @@ impl Runner {
             open_jobs: 0,
             scripts: Interpreter::default(),
             budget: Budget::default(),
+            gathered_bytes: 0,
             random: SplitMix((options.id.0 >> 64) as u64),
         }
     }
@@ -309,6 +314,7 @@ impl Runner {
             in_flight: 0,
             answers: Vec::new(),
             bytes: 0,
+            only_reads: false,
             failure: None,
             is_abandoned: false,
         };
@@ -319,6 +325,7 @@ impl Runner {
         let (now, seed) = (local.now.mono, self.random.draw());
         let running = &mut self.tasks[id];
         let age_ms = now.micros_since(*running.started.get_or_insert(now)) / 1000;
+        self.gathered_bytes -= std::mem::take(&mut running.bytes);
         let answers = running.answers.drain(..).flatten().collect();
         let answers = running.failure.take().map_or(Ok(answers), Err);
         let level = local.table.map(|table| table.level).unwrap_or_default();
@@ -387,7 +394,8 @@ impl Runner {
     fn ask(&mut self, id: usize, asks: Vec<Ask>, window: usize) {
         let running = &mut self.tasks[id];
         running.answers.resize_with(asks.len(), || None);
-        (running.unsent, running.bytes) = (asks.into_iter().enumerate(), 0);
+        running.only_reads = !asks.iter().any(Ask::writes);
+        running.unsent = asks.into_iter().enumerate();
         self.send_more(id, window);
     }
 
@@ -405,13 +413,26 @@ impl Runner {
     fn collect(&mut self, id: usize, place: usize, answer: Result<Answer, Rejection>) {
         let running = &mut self.tasks[id];
         running.in_flight -= 1;
-        running.bytes += answer.as_ref().map_or(0, Answer::bytes);
+        let bytes = answer.as_ref().map_or(0, Answer::bytes);
+        running.bytes += bytes;
+        self.gathered_bytes += bytes;
+        let is_crowded = running.bytes > FRAME_BYTES_FREE
+            && self.gathered_bytes - running.bytes > self.budget.cap(REDIS_GATHERED_BYTES_MAX);
         match answer {
+            _ if running.failure.is_some() => {}
             Ok(_) if running.bytes > self.budget.per_request(REDIS_REPLY_BYTES_MAX) => {
                 running.failure = Some(Rejection::TransactionTooLarge);
             }
+            Ok(_) if is_crowded && running.only_reads && running.in_flight > 0 => {
+                running.failure = Some(Rejection::Overloaded);
+            }
             Ok(answer) => running.answers[place] = Some(answer),
-            Err(reason) => running.failure = running.failure.or(Some(reason)),
+            Err(reason) => running.failure = Some(reason),
+        }
+        if running.failure.is_some() && running.bytes > 0 {
+            // The remaining answers may take long, and these are of no use any more.
+            running.answers.fill_with(|| None);
+            self.gathered_bytes -= std::mem::take(&mut running.bytes);
         }
         self.send_more(id, 1);
     }

@@ -73,6 +73,12 @@ impl Copies {
         self.held.get(copy.0).map(|held| &held.object)
     }
 
+    /// The bytes of the values of all copies and hints.
+    pub(super) fn bytes(&self) -> usize {
+        let objects = self.held.iter().map(|held| &held.object).chain(&self.hints);
+        objects.map(Object::value_bytes).sum()
+    }
+
     pub(super) fn has_reported(&self, owner: NodeId) -> bool {
         self.absent.contains(&owner) || self.held.iter().any(|held| held.by.contains(&owner))
     }

@@ -22,8 +22,9 @@ use super::request::{ReplyTo, Request, Step};
 use super::trace::Trace;
 use crate::env::Env;
 use crate::io::Lane;
-use crate::limits::{HEDGE_DELAY_US, SETTLE_MS};
+use crate::limits::{HEDGE_DELAY_US, POOL_BYTES_FREE, SETTLE_MS};
 use crate::pending::{Event, Owner, RowId, Wait};
+use crate::pool::Share;
 use copies::{Copies, CopyId};
 use fallbacks::{Fallback, State};
 use gtstore_engine::Loaded;
@@ -54,6 +55,8 @@ pub(super) struct Read {
     enforced: Fence,
     own: Own,
     copies: Copies,
+    /// The memory of large copies that have come from the disk or from peers.
+    share: Option<Share>,
     /// Owners that were asked, once for each time.
     asked: SmallVec<[NodeId; 4]>,
     fallbacks: Vec<Fallback>,
@@ -96,6 +99,8 @@ impl Request for Read {
             self.restart(env);
             return self.advance(env);
         }
+        let brings_copy =
+            matches!(event, Event::Loaded(Ok(_)) | Event::Reply(_, PeerReply::Read(ReadReply::Held(_))));
         match event {
             Event::Reply(from, PeerReply::Read(ReadReply::Held(object)))
                 if object.lacks_value(env.base.now.wall) =>
@@ -114,7 +119,8 @@ impl Request for Read {
             Event::Due => return self.on_due(env),
             Event::Reply(..) | Event::Lost(..) | Event::Durable | Event::TableChanged => return Step::Wait,
         }
-        self.advance(env)
+        let step = self.advance(env);
+        if brings_copy && step == Step::Wait { self.hold_copies(env) } else { step }
     }
 
     fn id(&self) -> RowId {
@@ -150,6 +156,7 @@ impl Read {
             enforced: env.replica.enforced_fence(),
             own: Own::Nothing,
             copies: Copies::default(),
+            share: None,
             asked: SmallVec::new(),
             fallbacks: Vec::new(),
             replies: checked.tally(env),
@@ -282,6 +289,21 @@ impl Read {
             self.repair(env);
         }
         if self.to.is_some() || self.awaits_reply() { Step::Wait } else { Step::Done }
+    }
+
+    /// Counts the copies with which the read waits on. If other reads hold too much already, it ends as overload.
+    fn hold_copies(&mut self, env: &mut Env) -> Step {
+        let bytes = self.copies.bytes();
+        if bytes <= self.share.as_ref().map_or(POOL_BYTES_FREE, Share::bytes) {
+            return Step::Wait;
+        }
+        self.share = None;
+        if env.base.read_pool.taken() >= env.base.pool_bytes_max {
+            self.answer(DataResult::Refused(Rejection::Overloaded.into()), env);
+            return Step::Done;
+        }
+        self.share = Some(env.base.read_pool.take(bytes));
+        Step::Wait
     }
 
     /// Whether "not found" is certain: N - W + 1 owners have confirmed it, or all owners have replied.

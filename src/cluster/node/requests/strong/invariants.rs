@@ -16,6 +16,8 @@ impl Strong {
         self.leader.waiters.check_invariants()?;
         ensure!(self.jobs.len() == 0 || self.look_at.is_some(), "no timer checks the deadlines of the jobs");
         ensure!(self.leader.flights.drafts.is_empty(), "the draft of a flight has outlived its seal");
+        let shares: usize = self.jobs.iter().take(self.jobs.len()).map(|job| job.reads.share_bytes()).sum();
+        ensure!(shares == self.pacing.taken(), "a share of the pool has outlived its job");
         self.check_places_of_jobs()?;
         self.check_keys_in_flights()?;
         self.check_flights()?;
@@ -30,7 +32,7 @@ impl Strong {
         }
         let in_flights = self.leader.flights.iter().flat_map(|(_, flight)| &flight.jobs).copied();
         let waiting = self.jobs.queued().chain(self.leader.cells.waiting()).chain(self.loads.waiting());
-        let mut placed: Vec<_> = waiting.chain(in_flights).collect();
+        let mut placed: Vec<_> = waiting.chain(self.pacing.waiting()).chain(in_flights).collect();
         placed.sort_unstable();
         for job in self.jobs.iter() {
             let places = occurrences(&placed, job.id);

@@ -198,6 +198,7 @@ impl Strong {
             }
         }
         self.take_decisions(env);
+        self.pacing.admit(&mut self.jobs, env);
         while !self.jobs.ready.is_empty() || self.leader.has_work(env) {
             let rules = latest::rules(env);
             env.traffic.usage.weigh(&env.replica.engine);
@@ -205,6 +206,7 @@ impl Strong {
             self.run_ready(&rules, env);
             self.leader.propose_drafts(&rules, env);
             self.take_decisions(env);
+            self.pacing.admit(&mut self.jobs, env);
         }
         self.leader.cells.drop_unused();
         self.account(env);
@@ -372,7 +374,7 @@ impl Strong {
         if self.loads.join(job) {
             return;
         }
-        if self.pacing.holds_back(job, env) {
+        if !self.pacing.begin(job, env) {
             job.note(Behind::Calls);
             return self.put_off(id, Later::Pause, env);
         }
@@ -400,8 +402,11 @@ impl Strong {
             Ok(Needs::Nothing) => {
                 self.stepped.extend(self.jobs.remove(id).and_then(|job| job.answer(None, env)));
             }
-            Err(Later::Disk) if !self.pacing.may_gather(job, env) => self.put_off(id, Later::Pause, env),
-            Err(later) => self.put_off(id, later, env),
+            Err(later) => {
+                if self.pacing.may_wait(job, &later, env) {
+                    self.put_off(id, later, env);
+                }
+            }
         }
         if std::mem::take(&mut self.leader.claims.has_freed) {
             self.jobs.end_pauses();

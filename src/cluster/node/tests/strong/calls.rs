@@ -24,8 +24,12 @@ impl Cluster {
     }
 
     pub(super) fn get_of(&mut self, at: u32, key: &[u8]) -> String {
-        let id = self.forward(at, DataRequest::Get { terms: terms_of(key) });
+        let id = self.begin_get_of(at, key);
         self.answer(id)
+    }
+
+    pub(super) fn begin_get_of(&mut self, at: u32, key: &[u8]) -> RequestId {
+        self.forward(at, DataRequest::Get { terms: terms_of(key) })
     }
 
     /// Sends a get to node `at` as a client does, and not as a forwarder. That node must then involve the leader.

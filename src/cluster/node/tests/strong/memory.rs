@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::Options;
-use crate::tests::options;
+use crate::tests::{options, terms};
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::KeyResult;
@@ -30,6 +30,46 @@ impl Cluster {
         self.until(|cluster| cluster.results.contains_key(&id));
         let is_applied = matches!(KeyResult::of(&self.results[&id]), KeyResult::Redis(_));
         if is_applied { "applied" } else { "refused" }.to_owned()
+    }
+}
+
+#[test]
+fn a_crowd_at_large_values_on_the_disk_takes_turns_and_small_reads_pass_it() {
+    const VALUE_BYTES: usize = 100_000;
+    const KEYS: [&[u8]; 6] = [b"0", b"1", b"2", b"3", b"4", b"5"];
+    // In a new term each key is taken over first. The last pool is smaller than one value.
+    for (is_new_term, pool_bytes, at_once) in [(false, 150_000, 2), (true, 150_000, 2), (false, 1, 1)] {
+        let options = Options { cache_bytes: 0, segment_bytes: 4 << 20, ..options("") };
+        let mut cluster = Cluster::with(3, 3, Durability::Sync, options);
+        for key in KEYS {
+            let write = cluster.command(Condition::Always, Action::Put(key.repeat(VALUE_BYTES).into()));
+            let id = cluster.begin_of(1, key, &write);
+            assert_eq!(cluster.answer(id), "applied");
+        }
+        if is_new_term {
+            cluster.cut_power(1);
+        }
+        cluster.pass(100);
+        assert_eq!(cluster.put(1, "small"), "applied");
+        cluster.host(1).node.env.base.pool_bytes_max = pool_bytes;
+        cluster.hold(|label| label.0 == Vote);
+        let before = cluster.host(1).reads;
+        let gets = KEYS.map(|key| cluster.begin_get_of(1, key));
+        cluster.pass(20);
+        if is_new_term {
+            cluster.deliver_held_once();
+        }
+        assert_eq!(cluster.host(1).reads - before, at_once, "new term: {is_new_term}");
+        let small = cluster.begin_get_of(1, &terms().key);
+        while !cluster.results.contains_key(&small) {
+            assert!(cluster.is_holding());
+            cluster.deliver_held_once();
+        }
+        assert!(!cluster.results.contains_key(&gets[5]));
+        cluster.hold(|_| false);
+        for (id, key) in gets.into_iter().zip(KEYS) {
+            assert_eq!(cluster.answer(id).matches(char::from(key[0])).count(), VALUE_BYTES);
+        }
     }
 }
 

@@ -142,9 +142,20 @@ impl<'a> Attempt<'a> {
 
     /// Gets the registers of these keys. An entry is `None` if its key is in another group or a refused shard, stays
     /// locked or claimed, or is too large. All keys are tried before the job waits, so that their waits overlap.
+    #[inline]
     pub fn get_all<'k>(
         &mut self,
+        keys: impl ExactSizeIterator<Item = Asked<'k>>,
+        env: &mut Env,
+    ) -> Result<Vec<Option<Used<'k>>>, Later> {
+        self.get_until(keys, usize::MAX, env)
+    }
+
+    /// Like [`get_all`](Self::get_all), but stops behind the key with which the job has read `bytes`.
+    pub fn get_until<'k>(
+        &mut self,
         mut keys: impl ExactSizeIterator<Item = Asked<'k>>,
+        bytes: usize,
         env: &mut Env,
     ) -> Result<Vec<Option<Used<'k>>>, Later> {
         let (keyspace, mut all) = (self.scope.keyspace(), Vec::with_capacity(keys.len()));
@@ -163,6 +174,9 @@ impl<'a> Attempt<'a> {
             for &(asked, shard) in &placed {
                 let is_here = env.base.view.route(shard.1, copies).group == group;
                 all.push(if is_here && !env.refuses(shard) { self.get(asked, shard, env) } else { None });
+                if self.reads.bytes >= bytes {
+                    return self.check().map(|()| all);
+                }
             }
         }
         self.check().map(|()| all)

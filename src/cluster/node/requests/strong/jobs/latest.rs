@@ -3,14 +3,15 @@
 use super::call::Arena;
 use crate::env::Env;
 use crate::limits::JOB_LOADS_MAX;
-use gtstore_engine::{Fetched, HashedKey, Kind, Loaded, Wanted};
+use crate::pool::Share;
+use gtstore_engine::{Fetched, HashedKey, Loaded, Outline, Wanted};
 use gtstore_protocol::ring::{KeyspaceLimits, Level};
 use gtstore_protocol::types::{Stamp, Term, WallMs};
 use gtstore_values::events::Event;
 use gtstore_values::register::{ClusterTime, LeaderClock, Register, Rules, is_pinned, last_change};
 
 /// Registers up to this size are copied out of the cache. Longer ones share the cache's buffer.
-const COPIED_BYTES_MAX: u32 = 1024;
+const COPIED_BYTES_MAX: usize = 1024;
 
 /// What a job has asked of the disk.
 #[derive(Debug, Default)]
@@ -20,8 +21,29 @@ pub struct Reads {
     pub wanted: Vec<Wanted>,
     /// Whether a disk read has failed. The register is then fetched from another owner.
     pub is_disk_failing: bool,
-    /// Whether the job reads so much that it [needs a place](super::pacing) before it begins again.
-    pub needs_place: bool,
+    /// The bytes of the registers that the present attempt has asked for, except short ones from the cache.
+    pub bytes: usize,
+    /// How many of those bytes the attempt gets. [Pacing](super::pacing) sets this, and gives the job its `share`.
+    pub bytes_max: usize,
+    pub share: Option<Share>,
+}
+
+impl Reads {
+    #[inline]
+    pub fn share_bytes(&self) -> usize {
+        self.share.as_ref().map_or(0, Share::bytes)
+    }
+
+    /// Drops the values, and gives their memory back.
+    pub fn release(&mut self) {
+        (self.loaded, self.wanted, self.share) = Default::default();
+    }
+
+    /// Counts a register before it takes memory.
+    fn count(&mut self, bytes: usize) -> Result<(), Miss> {
+        self.bytes += bytes;
+        if self.bytes > self.bytes_max { Err(Miss::OnDisk) } else { Ok(()) }
+    }
 }
 
 /// Why a register was not read.
@@ -30,6 +52,7 @@ pub enum Miss {
     /// This node's state of the key is of an earlier term, so another owner may have a later one.
     EarlierTerm,
     Unreadable,
+    /// The register is being read from the disk, or the job may not read it yet.
     OnDisk,
     /// The register has more bytes than the job may still read.
     TooLarge,
@@ -76,6 +99,11 @@ impl Reader<'_> {
         let outline = replica.engine.find(key).outline;
         let own = replica.accepted(key.shard, outline.as_ref());
         if own.ballot.term() != term {
+            // The takeover reads the register for this job.
+            let siblings = outline.iter().flat_map(Outline::siblings);
+            let length: usize = siblings.map(|sibling| sibling.content.kind.value_bytes()).sum();
+            *room = room.checked_sub(length).ok_or(Miss::TooLarge)?;
+            reads.count(length)?;
             return Err(Miss::EarlierTerm);
         }
         let Some(sibling) =
@@ -94,8 +122,8 @@ impl Reader<'_> {
                 return Ok(blank);
             }
         }
-        let length = if let Kind::Value(length) = sibling.content.kind { length } else { 0 };
-        *room = room.checked_sub(length as usize).ok_or(Miss::TooLarge)?;
+        let length = sibling.content.kind.value_bytes();
+        *room = room.checked_sub(length).ok_or(Miss::TooLarge)?;
         if (1..=COPIED_BYTES_MAX).contains(&length)
             && let Some(bytes) = replica.engine.cached(sibling)
         {
@@ -104,6 +132,7 @@ impl Reader<'_> {
         if reads.wanted.len() >= JOB_LOADS_MAX {
             return Err(Miss::OnDisk);
         }
+        reads.count(length)?;
         match replica.engine.read(key.shard, key.bytes, |_| true, &reads.loaded) {
             Fetched::Whole(object) => Register::of(&object).ok_or(Miss::Unreadable),
             Fetched::OnDisk(wanted) if !reads.is_disk_failing => {

@@ -1,67 +1,124 @@
-//! Keeps a crowd of large requests from taking the leader's memory faster than the node can measure it.
+//! Keeps a crowd of large requests from taking the leader's memory.
 //!
-//! Between two readings of the memory, replies get a share of the budget, and further calls wait. By the next reading
-//! the replies count as their clients' buffers. Only a few calls at a time may gather much from the disk.
+//! ```text
+//! a job reads much --the others hold less than the cap--> it has a share of the pool, until it is answered
+//!        ^         '--else--> it drops what it has, and waits in line
+//!        '--------------------------- the pool has room -------'
+//! ```
+//! A job is judged by what the others hold, so one that is larger than the cap still runs, and the pool exceeds its cap
+//! by one job at most. The line is in the order of arrival, and no job with a share waits for one in the line.
+//!
+//! Between two readings of the memory, replies also get only a part of the budget, and further requests wait. By the
+//! next reading the replies count as their clients' buffers.
 
-use super::call::Outcome;
+use super::call::{Behind, Outcome};
 use super::ids::JobId;
-use super::job::{Job, Work};
-use super::latest::Reads;
+use super::job::{Job, Jobs, Later, Work};
 use crate::env::Env;
-use crate::limits::{GATHERER_BUDGET_BYTES, GATHERER_BYTES_MIN};
-use gtstore_protocol::types::Instant;
+use crate::limits::POOL_BYTES_FREE;
+use crate::pool::Pool;
 use gtstore_values::register::Ran;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct Pacing {
-    /// The calls that may hold much from the disk while they read more, each with its deadline.
-    gatherers: BTreeMap<JobId, Instant>,
+    /// The registers that jobs have read or are reading, and their replies.
+    pool: Pool,
+    /// The jobs that wait for a share, by their arrival. Some may have ended.
+    line: BTreeMap<u64, Waiter>,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    job: JobId,
+    /// The share with which the job starts again.
+    bytes: usize,
 }
 
 impl Pacing {
-    /// Whether a job must wait before it runs.
+    /// Sets how much a job may read in its next attempt. Returns false if it must wait for the next reading instead.
     #[inline]
-    pub fn holds_back(&mut self, job: &Job, env: &Env) -> bool {
-        let Work::Call(call) = &job.work else { return false };
+    pub fn begin(&self, job: &mut Job, env: &Env) -> bool {
+        let own = job.reads.share_bytes();
+        let has_room = self.pool.taken() - own < env.base.pool_bytes_max && (own > 0 || self.line.is_empty());
+        // Jobs with a share may be waiting for the end of a transaction.
+        let is_unbounded = has_room || (matches!(job.work, Work::Step(_)) && !job.serves_client());
+        job.reads.bytes = 0;
+        job.reads.bytes_max = if is_unbounded { usize::MAX } else { own.max(POOL_BYTES_FREE) };
         // What the disk has delivered takes memory until its job has run, so that job never waits here.
-        job.reads.loaded.is_empty()
-            && (env.base.reply_room == 0
-                || (job.reads.needs_place && !self.take_place(job.id, call.expiry(), env)))
+        env.base.reply_room > 0 || !job.reads.loaded.is_empty() || !job.serves_client()
     }
 
-    /// Whether a job that lacks values may wait for the disk. If not, it has dropped what it had, and must pause.
-    pub fn may_gather(&mut self, job: &mut Job, env: &Env) -> bool {
-        let Work::Call(call) = &job.work else { return true };
-        let bytes: usize = job.reads.loaded.values().map(|value| value.len()).sum();
-        if bytes < GATHERER_BYTES_MIN || self.take_place(job.id, call.expiry(), env) {
-            return true;
-        }
-        job.reads = Reads { needs_place: true, ..Reads::default() };
-        false
-    }
-
-    /// Counts the reply of a job that has run to its end.
+    /// Counts the reply of a job that has run to its end, and what it holds until it is answered.
     #[inline]
-    pub fn note_ran(&mut self, job: &Job, env: &mut Env) {
-        let Work::Call(call) = &job.work else { return };
-        let bytes = match &call.outcome {
-            Some(Outcome::Read(Ok(Some(version)))) => version.value.len(),
-            Some(Outcome::Ran(Ran::Replied { replies, .. })) => replies.len(),
-            Some(Outcome::Read(_) | Outcome::Ran(_) | Outcome::Held(_)) | None => 0,
+    pub fn note_ran(&self, job: &mut Job, env: &mut Env) {
+        let reply_bytes = match &job.work {
+            Work::Call(call) => match &call.outcome {
+                Some(Outcome::Read(Ok(Some(version)))) => version.value.len(),
+                Some(Outcome::Ran(Ran::Replied { replies, .. })) => replies.len(),
+                Some(Outcome::Read(_) | Outcome::Ran(_) | Outcome::Held(_)) | None => 0,
+            },
+            Work::Step(_) => job.reads.bytes,
+            Work::Rewrite(_) | Work::Reclaim(..) => 0,
         };
-        env.base.reply_room = env.base.reply_room.saturating_sub(bytes);
-        if !self.gatherers.is_empty() {
-            self.gatherers.remove(&job.id);
+        env.base.reply_room = env.base.reply_room.saturating_sub(reply_bytes);
+        if reply_bytes.max(job.reads.bytes) > POOL_BYTES_FREE || job.reads.share.is_some() {
+            // A write's registers stay in its proposal.
+            let bytes = if job.is_read() { reply_bytes } else { reply_bytes.max(job.reads.bytes) };
+            job.reads.release();
+            job.reads.share = (bytes > POOL_BYTES_FREE).then(|| self.pool.take(bytes));
         }
     }
 
-    fn take_place(&mut self, job: JobId, deadline: Instant, env: &Env) -> bool {
-        self.gatherers.retain(|&other, deadline| other != job && *deadline > env.now());
-        let has_room = self.gatherers.len() as u64 <= env.base.options.budget.bytes / GATHERER_BUDGET_BYTES;
-        if has_room {
-            self.gatherers.insert(job, deadline);
+    /// Counts what a job holds while it waits. Returns false if it was refused a value, and is now in the line instead.
+    pub fn may_wait(&mut self, job: &mut Job, later: &Later, env: &Env) -> bool {
+        let (own, asked) = (job.reads.share_bytes(), job.reads.bytes);
+        match later {
+            Later::Disk if asked > job.reads.bytes_max => {
+                // A job that has lost its share gets the whole pool next, so that it cannot lose it over and over.
+                let bytes = if own > 0 { asked.max(env.base.pool_bytes_max) } else { asked };
+                self.line.insert(job.id.arrival, Waiter { job: job.id, bytes });
+                job.reads.release();
+                job.note(Behind::Calls);
+                job.delay();
+                return false;
+            }
+            // These waits may be long, and the registers are likely to have changed by their end.
+            Later::Unlock(..) | Later::UnlockOrTimeout(..) | Later::Lead => {
+                if own.max(asked) > POOL_BYTES_FREE {
+                    job.reads.release();
+                }
+            }
+            Later::Disk | Later::Cell(_) | Later::Pause | Later::Never => {
+                let bytes = asked.min(job.reads.bytes_max);
+                if bytes > own.max(POOL_BYTES_FREE) {
+                    job.reads.share = Some(self.pool.take(bytes));
+                }
+            }
         }
-        has_room
+        true
+    }
+
+    /// Gives the first jobs in the line their shares while the pool has room, and readies them.
+    #[inline]
+    pub fn admit(&mut self, jobs: &mut Jobs, env: &Env) {
+        while self.pool.taken() < env.base.pool_bytes_max
+            && let Some((_, Waiter { job: id, bytes })) = self.line.pop_first()
+        {
+            if let Some(job) = jobs.get_mut(id) {
+                job.reads.share = Some(self.pool.take(bytes));
+                jobs.ready.push(id);
+            }
+        }
+    }
+
+    /// The jobs in the line. Some may have ended.
+    pub fn waiting(&self) -> impl Iterator<Item = JobId> {
+        self.line.values().map(|waiter| waiter.job)
+    }
+
+    /// The bytes of all jobs' shares.
+    pub fn taken(&self) -> usize {
+        self.pool.taken()
     }
 }

@@ -103,7 +103,7 @@ impl Job {
     }
 
     /// Whether the job reads or writes for a client. The other jobs end transactions, or are upkeep.
-    fn serves_client(&self) -> bool {
+    pub fn serves_client(&self) -> bool {
         match &self.work {
             Work::Call(_) => true,
             Work::Step(call) => matches!(call.step, Step::Whole { .. } | Step::Lock { .. } | Step::Peek(_)),

@@ -5,6 +5,7 @@ use crate::env::Env;
 use crate::requests::strong::jobs::attempt::{Asked, Attempt, Reached, Scope};
 use crate::requests::strong::jobs::job::{Job, JobParts, Later, Work};
 use crate::requests::strong::jobs::leader::{Leader, RunResult, wait_for_time};
+use gtstore_values::limits::REDIS_RUNS_BYTES;
 use gtstore_values::register::{Ran, Rules, reply_key};
 use gtstore_values::runs::{BatchKey, KeyAccess};
 use std::iter;
@@ -38,7 +39,13 @@ impl Leader {
             return Err(wait_for_time());
         }
         let mut reached = Vec::new();
-        let mut keys = attempt.get_all(batch.keys().iter().map(asked), env)?;
+        // A batch of reads loads no more than it answers, and the other commands are sent again.
+        let bytes = if writes || batch.reaches() { usize::MAX } else { REDIS_RUNS_BYTES };
+        let mut keys = attempt.get_until(batch.keys().iter().map(asked), bytes, env)?;
+        if keys.len() < batch.keys().len() {
+            let rest = batch.rest_of_command(keys.len());
+            keys.extend(attempt.get_all(rest.iter().map(asked), env)?);
+        }
         let held = keys.iter().map(|used| used.as_ref().map(|used| used.register.held())).collect();
         let setting = rules.setting(writes);
         let mut ran = match batch.reaches() {
@@ -57,7 +64,7 @@ impl Leader {
         if !attempt.fits(keys.iter().flatten()) {
             keys.clear();
             attempt.pages = Default::default();
-            ran.replies = batch.run(Vec::new(), setting, None).replies;
+            ran.replies = batch.run(vec![None; batch.keys().len()], setting, None).replies;
         }
         for used in keys.iter().flatten() {
             env.traffic.heat.count(env.base.now.mono, used.shard.1);
