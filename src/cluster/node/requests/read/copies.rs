@@ -76,7 +76,7 @@ impl Copies {
     /// The bytes of the values of all copies and hints.
     pub(super) fn bytes(&self) -> usize {
         let objects = self.held.iter().map(|held| &held.object).chain(&self.hints);
-        objects.map(Object::value_bytes).sum()
+        objects.map(|object| object.value_bytes()).sum()
     }
 
     pub(super) fn has_reported(&self, owner: NodeId) -> bool {
