@@ -182,7 +182,7 @@ impl Server {
                 Output::EndStream { conn, bytes } => net.end_stream(conn, &bytes),
                 Output::Relayed { conn, request, message } => drop(net.send(conn, request, &message)),
                 Output::RelayedResponse { conn, request, message } => {
-                    drop(net.send(conn, request, &*message))
+                    net.send(conn, request, &*message);
                 }
                 Output::Watched { name: (conn, id), message } => drop(net.send(conn, id, &message)),
                 Output::Direct(line, order) => ports.direct_conns.carry_out(net, line, order),
