@@ -103,7 +103,10 @@ impl Tickets {
     /// during the check, a new user may have got the name and the password, or the password may have been changed and
     /// changed back. A refusal is not kept, because this server's access list may be behind.
     pub(super) fn note_checked(&mut self, id: TicketId, login: Shown) -> Shown {
-        let is_of = |ticket: &Ticket| !matches!(login, Shown::Password { user, hash } if (user, hash.salt()) != (ticket.user, ticket.salt));
+        let is_of = |ticket: &Ticket| match login {
+            Shown::Password { user, hash } => user == ticket.user && hash.salt() == ticket.salt,
+            Shown::Nothing | Shown::Token(_) | Shown::Refused(_) => true,
+        };
         match (self.open.get_mut(&id).filter(|ticket| is_of(ticket)), &login) {
             (_, Shown::Nothing | Shown::Refused(_)) => login,
             (Some(ticket), Shown::Token(_) | Shown::Password { .. }) => {
