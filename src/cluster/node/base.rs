@@ -11,7 +11,8 @@ use super::view::{Renames, View};
 use crate::limits::{
     PENDING_BYTES_MAX, POOL_BYTES_MAX, REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX,
 };
-use gtstore_protocol::limits::PENDING_ROWS_MAX;
+use gtstore_protocol::limits::{PENDING_ROWS_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Now, RequestId};
 use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, TimeLeft};
@@ -31,7 +32,7 @@ pub struct Base {
     pub pending_bytes_max: usize,
     /// The bytes of replies that a leader may still build before the next reading of the memory.
     pub reply_room: usize,
-    /// [`POOL_BYTES_MAX`], lowered to suit the memory budget and the pressure on it.
+    /// The [`pool_bytes_max`] that suits the memory budget and the pressure on it.
     pub pool_bytes_max: usize,
     /// The values that reads of eventual keys hold while they wait for other owners.
     pub read_pool: Pool,
@@ -59,6 +60,12 @@ pub struct Requester {
     pub request: RequestId,
 }
 
+/// [`POOL_BYTES_MAX`] under a budget. Its floor is lower than that of other caps, because a value is in memory several
+/// times on its way from the disk to a client.
+pub fn pool_bytes_max(budget: Budget) -> usize {
+    budget.scale(POOL_BYTES_MAX).max(VALUE_BYTES_MAX)
+}
+
 impl Base {
     pub fn new(options: Options, view: View) -> Self {
         let reuse_ids = options.planted.is(Mutant::ReuseRequestId);
@@ -67,7 +74,7 @@ impl Base {
         Self {
             pending_bytes_max: options.budget.cap(PENDING_BYTES_MAX),
             reply_room: usize::MAX,
-            pool_bytes_max: options.budget.cap(POOL_BYTES_MAX),
+            pool_bytes_max: pool_bytes_max(options.budget),
             read_pool: Pool::default(),
             classes: options.classes,
             events: Vec::new(),

@@ -65,7 +65,7 @@ pub use traffic::StrongCounts;
 pub use traffic::is_late;
 pub use traffic::{Interest, Note, Pick, Sampler};
 
-use crate::limits::{OWED_BYTES_MAX, POOL_BYTES_MAX, REPLIES_BUDGET_PART, TABLE_CHECK_MS};
+use crate::limits::{OWED_BYTES_MAX, REPLIES_BUDGET_PART, TABLE_CHECK_MS};
 use base::Base;
 use channels::Channels;
 use drain::Drain;
@@ -178,7 +178,7 @@ impl Node {
         self.env.replica.note_memory(resident_bytes, buffer_bytes, self.env.base.options.cache_bytes as u64);
         let allowance = self.env.replica.allowance();
         let room = allowance.buffers.bytes / REPLIES_BUDGET_PART;
-        self.env.base.pool_bytes_max = allowance.buffers.cap(POOL_BYTES_MAX);
+        self.env.base.pool_bytes_max = base::pool_bytes_max(allowance.buffers);
         self.env.base.reply_room = usize::try_from(room).unwrap_or(usize::MAX);
         allowance
     }

@@ -20,6 +20,7 @@ use super::files::{Files, forget_cached, read};
 use crate::limits::{BACKGROUND_READS_MAX, READ_AT_ONCE_BYTES_MAX, READ_TURN_BYTES_MAX, VALUE_READS_MAX};
 use bytes::Bytes;
 use gtstore_engine::{FileName, ReadDone, ReadFault, ReadRequest, Stretch, index_file};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::memory::Budget;
 use open_files::OpenFiles;
 use rustix::io::{Errno, ReadWriteFlags};
@@ -125,7 +126,7 @@ impl Readers {
     /// loop, so this is called again before the threads could wait for ever.
     #[inline]
     pub(crate) fn end_turn(&mut self, budget: Budget) {
-        let bytes_max = budget.cap(READ_TURN_BYTES_MAX);
+        let bytes_max = budget.scale(READ_TURN_BYTES_MAX).max(VALUE_BYTES_MAX);
         self.at_once_bytes = 0;
         if std::mem::take(&mut self.has_delivered) || self.turn_bytes_max != bytes_max {
             self.turn_bytes_max = bytes_max;

@@ -153,7 +153,7 @@ const OPEN_MAX: u64 = gtstore_protocol::limits::OPEN_SEGMENTS_MAX as u64;
 #[test]
 fn values_beyond_the_bytes_of_a_turn_are_read_in_the_next() {
     let (mut bench, small) = (Bench::new(), Budget { bytes: 0 });
-    let length = small.cap(READ_TURN_BYTES_MAX);
+    let length = VALUE_BYTES_MAX;
     let path = bench.dir.path().join(FileName::Segment(0).to_text());
     OpenOptions::new().write(true).open(path).unwrap().set_len((HEADER.len() + length) as u64).unwrap();
     bench.readers.end_turn(small);

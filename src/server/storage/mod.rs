@@ -190,7 +190,7 @@ impl Driver for Process<'_> {
             self.relays.budget = allowance.buffers;
             self.links.limit_queues(self.node.budget(), self.node.memory_pressure());
         }
-        self.readers.end_turn(self.node.budget());
+        self.readers.end_turn(self.node.budget().under(self.node.memory_pressure()));
         server.tend_activity(&mut self.node);
         let (net, now) = (&mut server.net, server.now.mono);
         self.links.dial_due(net, now, self.node.identity());

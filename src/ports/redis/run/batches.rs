@@ -152,9 +152,9 @@ impl Batches {
             if is_barred {
                 submission.commands.set_apart(count);
             }
-            // Copy short replies out of a large answer. A client that does not read would otherwise keep the replies of
-            // all others in memory.
-            if batch_bytes > FRAME_BYTES_FREE.max(4 * replies.len()) {
+            // Copy the replies out of a large answer, unless they are most of it. A client that does not read would
+            // otherwise keep the replies of all others in memory, where no cap counts them.
+            if batch_bytes > FRAME_BYTES_FREE.max(replies.len() + replies.len() / 4) {
                 replies = Bytes::copy_from_slice(&replies);
             }
             match count {

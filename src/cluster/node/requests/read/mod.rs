@@ -55,7 +55,7 @@ pub(super) struct Read {
     enforced: Fence,
     own: Own,
     copies: Copies,
-    /// The memory of large copies that have come from the disk or from peers.
+    /// The memory of large copies, unless they are from the cache and the read is on time.
     share: Option<Share>,
     /// Owners that were asked, once for each time.
     asked: SmallVec<[NodeId; 4]>,
@@ -116,7 +116,11 @@ impl Request for Read {
             Event::TableChanged if self.to.is_some() && !env.base.view.is_current(self.checked.place) => {
                 self.restart(env);
             }
-            Event::Due => return self.on_due(env),
+            Event::Due => {
+                // A copy from the cache counts only once the read is slow, because the cache may drop it meanwhile.
+                let step = self.on_due(env);
+                return if step == Step::Wait { self.hold_copies(env) } else { step };
+            }
             Event::Reply(..) | Event::Lost(..) | Event::Durable | Event::TableChanged => return Step::Wait,
         }
         let step = self.advance(env);

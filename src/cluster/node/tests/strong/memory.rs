@@ -41,12 +41,17 @@ fn a_crowd_at_large_values_on_the_disk_takes_turns_and_small_reads_pass_it() {
     for (is_new_term, pool_bytes, at_once) in [(false, 150_000, 2), (true, 150_000, 2), (false, 1, 1)] {
         let options = Options { cache_bytes: 0, segment_bytes: 4 << 20, ..options("") };
         let mut cluster = Cluster::with(3, 3, Durability::Sync, options);
+        if is_new_term {
+            // Node 3 misses the keys, so the election with it makes no checkpoint.
+            cluster.connect(&[1, 2]);
+        }
         for key in KEYS {
             let write = cluster.command(Condition::Always, Action::Put(key.repeat(VALUE_BYTES).into()));
             let id = cluster.begin_of(1, key, &write);
             assert_eq!(cluster.answer(id), "applied");
         }
         if is_new_term {
+            cluster.connect(&[1, 3]);
             cluster.cut_power(1);
         }
         cluster.pass(100);

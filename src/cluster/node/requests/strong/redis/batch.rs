@@ -39,14 +39,14 @@ impl Leader {
             return Err(wait_for_time());
         }
         let mut reached = Vec::new();
-        // A batch of reads loads no more than it answers, and the other commands are sent again.
-        let bytes = if writes || batch.reaches() { usize::MAX } else { REDIS_RUNS_BYTES };
-        let mut keys = attempt.get_until(batch.keys().iter().map(asked), bytes, env)?;
+        // A batch loads no more than it may answer, and the other commands are sent again.
+        let mut keys = attempt.get_until(batch.keys().iter().map(asked), REDIS_RUNS_BYTES, env)?;
         if keys.len() < batch.keys().len() {
             let rest = batch.rest_of_command(keys.len());
             keys.extend(attempt.get_all(rest.iter().map(asked), env)?);
         }
         let held = keys.iter().map(|used| used.as_ref().map(|used| used.register.held())).collect();
+        keys.resize_with(batch.keys().len(), || None);
         let setting = rules.setting(writes);
         let mut ran = match batch.reaches() {
             true => attempt.with_any_key(&mut reached, env, |page_cache, outside| {
