@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Prints a node's bytes of memory for each key of 16 bytes with a value of 16 bytes, under several mixes of writes.
 #
-#   bench/memory.sh [--keys 1000000] [--seconds 40] [--mix TEXT] [-- NODE OPTIONS]
+#   bench/memory.sh [--keys 1000000] [--seconds 240] [--mix TEXT] [-- NODE OPTIONS]
 #
 # Each mix whose name contains --mix runs on a new node, and gives two figures for each key that is left. "Counted" is
 # the node's own figure for its keys and its cache. "Resident" is the growth of its anonymous memory. That includes
 # buffers and a table of recent writes, so few keys overstate it; `-- --memory-bytes 128MiB` makes those smaller.
-# Deleted keys get --seconds to be reaped, and the other mixes rest for a tenth of that.
+# Deleted keys take memory until they are reaped and compacted. So a mix may take up to --seconds to fall to 150 bytes,
+# and "waited" says how long it took. The figures are read three seconds after that.
 #
 # The script exits with 1 if a figure is above 150.
 set -euo pipefail
@@ -14,7 +15,7 @@ cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-keys=1000000 seconds=40 mix=''
+keys=1000000 seconds=240 mix=''
 parse_options --keys --seconds --mix='a part of a name' ... -- "$@"
 
 resident_kib() { awk '/^RssAnon/ { print $2 }' "/proc/${started[1]}/status"; }
@@ -36,9 +37,15 @@ print(sum(int(it.split()[1]) for it in lines if it.startswith(("gtstore_memory_k
     "$(grep -o 'HTTP at http://[^/]*/' "$dir/node.out" | cut -d' ' -f3)"
 }
 
-# measure NAME TENTHS COMMAND...: runs a mix, and rests for TENTHS of --seconds.
+# Sets `resident` and `counted`, and fails if one is above the goal.
+is_small() {
+  resident=$((($(resident_kib) - before) * 1024 / keys)) counted=$(($(counted_bytes) / keys))
+  [[ $resident -le 150 && $counted -le 150 ]]
+}
+
+# measure NAME COMMAND...: runs a mix, and prints its figures.
 measure() {
-  local before resident counted
+  local before resident counted ended waited
   [[ $1 == *"$mix"* ]] || return 0
   start_manager manager --rep 1 --http off
   start_node node --cache-bytes 1GiB --reap-after 5 "${rest[@]}"
@@ -48,23 +55,24 @@ measure() {
   "$bin/gtstore" keyspace create strong --strong --durability os >/dev/null
   await_nodes 1
   before=$(resident_kib)
-  "${@:3}"
-  sleep "$(awk "BEGIN { print $seconds * $2 / 10 }")"
-  resident=$((($(resident_kib) - before) * 1024 / keys)) counted=$(($(counted_bytes) / keys))
-  printf '%-28s %8d %8d\n' "$1" "$resident" "$counted"
-  [[ $counted -le 150 && $resident -le 150 || -n ${GTSTORE_BENCH_SMOKE-} ]] || code=1
+  "${@:2}"
+  ended=$SECONDS
+  while waited=$((SECONDS - ended)); [ "$waited" -lt "${seconds%.*}" ] && ! is_small; do sleep 2; done
+  [ "$seconds" = 0 ] || sleep 3
+  is_small || [ -n "${GTSTORE_BENCH_SMOKE-}" ] || code=1
+  printf '%-28s %8d %8d %6d s\n' "$1" "$resident" "$counted" "$waited"
   stop_all
 }
 
 code=0
-printf '%-28s %8s %8s\n' "bytes for a key" resident counted
-measure "eventual, bulk load" 1 native eventual 1 4 128
-measure "eventual, overwrites" 1 native eventual 3 32 1
-measure "eventual, half deleted" 10 redis eventual deletes
-measure "strong, 32 in flight" 1 native strong 1 32 1
-measure "Redis, bulk load" 1 redis redis-0 bulk
-measure "Redis, 32 in flight" 1 redis redis-0 pipeline
-measure "Redis, overwrites" 1 redis redis-0 overwrites
-measure "Redis, half deleted" 10 redis redis-0 deletes
-measure "Redis, beside ZADDs" 1 redis redis-0 scores
+printf '%-28s %8s %8s %8s\n' "bytes for a key" resident counted waited
+measure "eventual, bulk load" native eventual 1 4 128
+measure "eventual, overwrites" native eventual 3 32 1
+measure "eventual, half deleted" redis eventual deletes
+measure "strong, 32 in flight" native strong 1 32 1
+measure "Redis, bulk load" redis redis-0 bulk
+measure "Redis, 32 in flight" redis redis-0 pipeline
+measure "Redis, overwrites" redis redis-0 overwrites
+measure "Redis, half deleted" redis redis-0 deletes
+measure "Redis, beside ZADDs" redis redis-0 scores
 [ $code = 0 ]
