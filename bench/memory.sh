@@ -70,6 +70,7 @@ measure "eventual, bulk load" native eventual 1 4 128
 measure "eventual, overwrites" native eventual 3 32 1
 measure "eventual, half deleted" redis eventual deletes
 measure "strong, 32 in flight" native strong 1 32 1
+measure "strong, overwrites" native strong 3 32 1
 measure "Redis, bulk load" redis redis-0 bulk
 measure "Redis, 32 in flight" redis redis-0 pipeline
 measure "Redis, overwrites" redis redis-0 overwrites
