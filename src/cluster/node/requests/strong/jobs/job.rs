@@ -1,8 +1,8 @@
 //! A job: a call, a step or upkeep of a key, from its arrival to its answer.
 //!
 //! Each job is in exactly one place: ready, paused, parked until a lead is decided, behind a gate, waiting at a cell,
-//! for the disk or for memory, or in a flight. It runs from the start whenever it is woken. A job that ends early leaves
-//! its id in that place, and the id then finds nothing.
+//! for the disk or for memory, or in a flight. It runs from the start whenever it is woken. A job that ends early
+//! leaves its id in that place, and the id then finds nothing.
 
 use super::call::{Behind, Call};
 use super::ids::{CellId, JobId, Rank};
