@@ -56,10 +56,11 @@ def cold_keys(client: int, count: int) -> str:
 
 # What each client of a crowd sends. Those that begin with "HTTP" go to that port.
 CROWDS: dict[str, Callable[[int], str]] = {
+    # Scripts take several rounds, so they come first: behind the backlog of another crowd, few of them would run.
+    "script": lambda n: f"EVAL \"return redis.call('GET', KEYS[1])\" 1 cold:{n}\r\n",
     "GET": lambda n: f"GET cold:{n}\r\n",
     "pipelined GET": lambda n: "".join(f"GET {key}\r\n" for key in cold_keys(n, 20).split()),
     "MGET": lambda n: f"MGET {cold_keys(n, 5)}\r\n",
-    "script": lambda n: f"EVAL \"return redis.call('GET', KEYS[1])\" 1 cold:{n}\r\n",
     "HGETALL": lambda _: "HGETALL large\r\n",
     "eventual GET": lambda n: f"SELECT default\r\nGET cold:{n}\r\n",
     "eventual MGET": lambda n: f"SELECT default\r\nMGET {cold_keys(n, 5)}\r\n",

@@ -161,8 +161,8 @@ pub(crate) const REDIS_REPLACED_KEYS_MIN: u64 = 10_000;
 /// How long after its failure a delete of FLUSHDB may still be applied, in milliseconds: a request's timeout, and a
 /// margin for a leader that underestimates how long the request was on its way.
 pub(crate) const REDIS_LATE_DELETE_MS: u64 = gtstore_protocol::limits::REQUEST_TTL_MS as u64 + 500;
-/// Bytes of values that Redis commands hold while they wait for further keys, above which the next such command fails
-/// as overload.
+/// Bytes of values that Redis commands hold while they wait for further keys or for their commit. Above it, the next
+/// such command fails as overload.
 pub(crate) const REDIS_GATHERED_BYTES_MAX: usize = 256 << 20;
 /// Requests for single keys that one Redis command has in flight, as FLUSHDB does.
 pub(crate) const REDIS_FAN_OUT_MAX: usize = 1000;

@@ -301,6 +301,8 @@ impl Across {
         });
         match Ask::atomic(batches, cx) {
             Ok(commit) => {
+                // Another attempt would fetch the keys again.
+                self.snapshots.clear();
                 self.stage = Stage::Committing { replies, names };
                 Ok(Next::Ask(vec![commit]))
             }

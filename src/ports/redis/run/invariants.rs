@@ -31,6 +31,8 @@ impl Runner {
     pub fn check_invariants(&self) -> Result<(), String> {
         self.flights.check_invariants()?;
         self.batches.check_invariants(&self.flights)?;
+        let gathered: usize = self.tasks.iter().map(|(_, it)| it.bytes + it.earlier_bytes).sum();
+        ensure!(gathered == self.gathered_bytes, "tasks hold {gathered} bytes, not {}", self.gathered_bytes);
         self.check_jobs()?;
         self.check_awaited_answers()?;
         self.check_task_places()?;

@@ -113,7 +113,7 @@ pub struct Runner {
     scripts: Interpreter,
     /// The node's memory budget, as of the latest step of a task.
     budget: Budget,
-    /// The sum of all tasks' [`Running::bytes`].
+    /// The sum of all tasks' [`Running::bytes`] and [`Running::earlier_bytes`].
     gathered_bytes: usize,
 }
 
@@ -134,8 +134,10 @@ struct Running {
     answers: Vec<Option<Answer>>,
     /// The bytes of the values in the step's answers so far.
     bytes: usize,
-    /// Whether none of the step's requests writes.
-    only_reads: bool,
+    /// The same for its earlier steps. A task may keep those values until it ends, as a script does while it commits.
+    earlier_bytes: usize,
+    /// Whether one of the task's requests may have changed a key. It is then not refused for lack of memory.
+    may_have_written: bool,
     /// The first refusal among the step's requests. No further ones are started after it.
     failure: Option<Rejection>,
     is_abandoned: bool,
@@ -314,7 +316,8 @@ impl Runner {
             in_flight: 0,
             answers: Vec::new(),
             bytes: 0,
-            only_reads: false,
+            earlier_bytes: 0,
+            may_have_written: false,
             failure: None,
             is_abandoned: false,
         };
@@ -325,7 +328,7 @@ impl Runner {
         let (now, seed) = (local.now.mono, self.random.draw());
         let running = &mut self.tasks[id];
         let age_ms = now.micros_since(*running.started.get_or_insert(now)) / 1000;
-        self.gathered_bytes -= std::mem::take(&mut running.bytes);
+        running.earlier_bytes += std::mem::take(&mut running.bytes);
         let answers = running.answers.drain(..).flatten().collect();
         let answers = running.failure.take().map_or(Ok(answers), Err);
         let level = local.table.map(|table| table.level).unwrap_or_default();
@@ -392,9 +395,16 @@ impl Runner {
 
     /// Begins the requests of a task's step, `window` at a time.
     fn ask(&mut self, id: usize, asks: Vec<Ask>, window: usize) {
+        let is_crowded = self.is_crowded_out(id);
         let running = &mut self.tasks[id];
+        if is_crowded {
+            // The task ends, or starts again without its values.
+            self.gathered_bytes -= std::mem::take(&mut running.earlier_bytes);
+            running.failure = Some(Rejection::Overloaded);
+            return self.ready.push_back(id);
+        }
         running.answers.resize_with(asks.len(), || None);
-        running.only_reads = !asks.iter().any(Ask::writes);
+        running.may_have_written |= asks.iter().any(Ask::writes);
         running.unsent = asks.into_iter().enumerate();
         self.send_more(id, window);
     }
@@ -411,21 +421,19 @@ impl Runner {
     }
 
     fn collect(&mut self, id: usize, place: usize, answer: Result<Answer, Rejection>) {
+        let bytes = answer.as_ref().map_or(0, Answer::bytes);
+        self.tasks[id].bytes += bytes;
+        self.gathered_bytes += bytes;
+        let is_crowded = self.is_crowded_out(id);
         let running = &mut self.tasks[id];
         running.in_flight -= 1;
-        let bytes = answer.as_ref().map_or(0, Answer::bytes);
-        running.bytes += bytes;
-        self.gathered_bytes += bytes;
-        let is_crowded = running.bytes > FRAME_BYTES_FREE
-            && self.gathered_bytes - running.bytes > self.budget.cap(REDIS_GATHERED_BYTES_MAX);
+        running.may_have_written |= matches!(answer, Ok(Answer::Run(Some(_))));
         match answer {
             _ if running.failure.is_some() => {}
             Ok(_) if running.bytes > self.budget.per_request(REDIS_REPLY_BYTES_MAX) => {
                 running.failure = Some(Rejection::TransactionTooLarge);
             }
-            Ok(_) if is_crowded && running.only_reads && running.in_flight > 0 => {
-                running.failure = Some(Rejection::Overloaded);
-            }
+            Ok(_) if is_crowded && running.in_flight > 0 => running.failure = Some(Rejection::Overloaded),
             Ok(answer) => running.answers[place] = Some(answer),
             Err(reason) => running.failure = Some(reason),
         }
@@ -437,6 +445,15 @@ impl Runner {
         self.send_more(id, 1);
     }
 
+    /// Whether a task must not wait with the values that it has read, because the other tasks hold too much.
+    fn is_crowded_out(&self, id: usize) -> bool {
+        let Running { bytes, earlier_bytes, may_have_written, .. } = self.tasks[id];
+        let own = bytes + earlier_bytes;
+        own > FRAME_BYTES_FREE
+            && !may_have_written
+            && self.gathered_bytes - own > self.budget.cap(REDIS_GATHERED_BYTES_MAX)
+    }
+
     fn end(&mut self, id: usize, outcome: Outcome) {
         let next = self.remove(id, outcome);
         self.ready.extend(next);
@@ -444,7 +461,8 @@ impl Runner {
 
     /// Removes a task, and ends its job. Returns the task that is now first in its queue, if any.
     fn remove(&mut self, id: usize, outcome: Outcome) -> Option<usize> {
-        let Running { job_id, commands, queued_at, .. } = self.tasks.remove(id);
+        let Running { job_id, commands, queued_at, earlier_bytes, .. } = self.tasks.remove(id);
+        self.gathered_bytes -= earlier_bytes;
         self.done.push(Done { job_id, outcome: with_commands(outcome, commands) });
         self.key_queues.leave(&queued_at?)
     }

@@ -32,10 +32,14 @@ struct Stage {
 
 impl Stage {
     fn new() -> Self {
+        Self::within(Budget::default())
+    }
+
+    fn within(budget: Budget) -> Self {
         let mut disk = SimDisk::default();
         let mut stage = Self {
             runner: Runner::new(Options { id: ClientId(1 << 64), durability: Durability::Os }),
-            node: Node::open(&mut disk, node_options()).unwrap(),
+            node: Node::open(&mut disk, gtstore_node::Options { budget, ..node_options() }).unwrap(),
             disk,
             writer: LogWriter::default(),
             table: table(),
@@ -229,6 +233,25 @@ fn commands_that_queue_at_one_key_take_effect_in_their_order() {
     stage.finish(4);
     let is_ok = |outcome: &Outcome| matches!(outcome, Outcome::Reply(reply) if *reply == Reply::OK);
     assert_eq!(stage.outcomes[1..].iter().map(is_ok).collect::<Vec<_>>(), [true, false, false]);
+}
+
+#[test]
+fn of_a_crowd_that_would_commit_with_large_values_in_hand_some_are_refused() {
+    let (mut stage, value) = (Stage::within(Budget { bytes: 64 << 20 }), "v".repeat(600_000));
+    for n in 1..=12 {
+        stage.submit(0, commands(&[&format!("SET from{n} {value}")]));
+        stage.finish(n);
+    }
+    stage.outcomes.clear();
+    for n in 1..=12 {
+        stage.submit(n, Job::Call(Database::default(), call(&format!("RENAME from{n} to{n}"))));
+    }
+    stage.finish(12);
+    let count = |expected: Reply| {
+        stage.outcomes.iter().filter(|it| matches!(it, Outcome::Reply(reply) if *reply == expected)).count()
+    };
+    let (applied, refused) = (count(Reply::OK), count(errors::refusal(Rejection::Overloaded)));
+    assert!(applied > 0 && refused > 0 && applied + refused == 12, "{:?}", stage.outcomes);
 }
 
 #[test]
