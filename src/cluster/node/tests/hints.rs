@@ -518,9 +518,9 @@ fn keeping_while(change: impl FnOnce(&mut Table, usize)) -> Stage {
     stage
 }
 
-#[test]
-fn what_an_owner_to_be_keeps_for_a_former_one_goes_to_a_keeper_where_owners_are_too_few() {
-    // The sector has two replicas: one is moving to node 1, and the other's node is evicted.
+/// The sector has two replicas: one is moving from node 2 to node 1, and the other's node is evicted. Node 1 has
+/// offered its hint to node 3, the only fallback, with the returned request.
+fn passing_on_beside_evicted() -> (Stage, RequestId) {
     let mut stage = keeping_while(|table, at| {
         table.members.entry(NodeId(4)).and_modify(|member| member.state = MemberState::Lost);
         table.sectors[at].slots =
@@ -534,8 +534,34 @@ fn what_an_owner_to_be_keeps_for_a_former_one_goes_to_a_keeper_where_owners_are_
     };
     let kept: Vec<_> = stage.asked(3).into_iter().filter_map(kept).collect();
     let [(request, TransferRole::Fallback(NodeId(3)))] = kept[..] else { panic!("{kept:?}") };
+    (stage, request)
+}
+
+#[test]
+fn what_an_owner_to_be_keeps_for_a_former_one_goes_to_a_keeper_where_owners_are_too_few() {
+    let (mut stage, request) = passing_on_beside_evicted();
     stage.answer(3, request, STORED);
     assert_eq!(stage.owed(3).hints, 0, "the sector can move here");
+}
+
+#[test]
+fn a_hint_goes_to_the_living_owners_if_the_last_fallback_is_leaving_or_full_so_that_the_sector_can_move() {
+    let (mut stage, request) = passing_on_beside_evicted();
+    stage.answer(3, request, PeerReply::Refused(Refusal::Full));
+    let (request, _) = stage.handed(2);
+    assert_eq!(stage.owed(3).hints, 1, "node 2 has not acknowledged it yet");
+    stage.answer(2, request, STORED);
+    stage.sync();
+    assert_eq!(stage.owed(3).hints, 0, "the sector can move here");
+}
+
+#[test]
+fn a_hint_waits_for_a_busy_fallback_rather_than_go_to_too_few_owners() {
+    let (mut stage, request) = passing_on_beside_evicted();
+    stage.answer(3, request, PeerReply::Refused(Refusal::Overloaded));
+    stage.pass(200);
+    assert!(!stage.asked(2).iter().any(|(_, message)| matches!(message, PeerRequest::Transfer { .. })));
+    assert_eq!(stage.owed(3).hints, 1);
 }
 
 #[test]

@@ -9,7 +9,8 @@
 //! There is one walk for each node that is owed hints, with one batch in flight. [`receivers`] says where a batch goes.
 //!
 //! A fallback refuses a batch if it has no room, or keeps one of the writes for another owner. Then the next fallback
-//! is asked. If all refuse, the batch is halved, down to a single hint, which is left for the next walk.
+//! is asked. If all refuse, and the owners cannot take it either, the batch is halved, down to a single hint, which is
+//! left for the next walk.
 
 mod receivers;
 
@@ -23,7 +24,7 @@ use gtstore_engine::{Loaded, Outline};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Epoch, Instant, Key, NodeId, Shard};
 use gtstore_protocol::wire::peer::{PeerReply, Refusal, TransferRole};
-use receivers::Receivers;
+use receivers::{Receivers, Refusals};
 use std::collections::BTreeMap;
 
 /// Hints in one batch.
@@ -46,7 +47,7 @@ struct Walk {
     phase: Phase,
     cursor: Cursor,
     /// Fallbacks that refused the next batch.
-    refused_by: Vec<NodeId>,
+    refusals: Refusals,
     hints_max: usize,
 }
 
@@ -118,9 +119,10 @@ impl Handoffs {
                     self.walk_on(owed_to, &Loaded::new(), env);
                 }
             }
-            Event::Reply(_, PeerReply::Refused(Refusal::Full | Refusal::Overloaded))
+            Event::Reply(from, PeerReply::Refused(refusal @ (Refusal::Full | Refusal::Overloaded)))
                 if delivery.is_to_fallback =>
             {
+                walk.refusals.lasting.extend((refusal == Refusal::Full).then_some(from));
                 walk.fail(env);
                 self.deliver(env);
             }
@@ -172,7 +174,13 @@ impl Cursor {
 impl Walk {
     fn new(owed_to: NodeId, due_at: Instant) -> Self {
         let phase = Phase::Idle(due_at);
-        Self { owed_to, phase, cursor: Cursor::START, refused_by: Vec::new(), hints_max: BATCH_HINTS_MAX }
+        Self {
+            owed_to,
+            phase,
+            cursor: Cursor::START,
+            refusals: Refusals::default(),
+            hints_max: BATCH_HINTS_MAX,
+        }
     }
 
     /// Sends the next batch, has it read, or pauses after a turn's share of hints. Returns false at the end.
@@ -188,7 +196,7 @@ impl Walk {
                 }
                 return true;
             }
-            let Some(receivers) = receivers::choose(shelf, self.owed_to, &self.refused_by, env) else {
+            let Some(receivers) = receivers::choose(shelf, self.owed_to, &self.refusals, env) else {
                 continue;
             };
             let (mut hints, next) = self.next_hints(&from, &mut budget, env);
@@ -269,7 +277,7 @@ impl Walk {
         env.base.pending.end(delivery.row);
         remove(delivery.from.shelf, &delivery.hints, env);
         self.phase = Phase::Idle(env.now());
-        self.refused_by.clear();
+        self.refusals = Refusals::default();
         self.hints_max = (self.hints_max * 2).min(BATCH_HINTS_MAX);
         true
     }
@@ -280,12 +288,14 @@ impl Walk {
         let Phase::Sending(delivery) = std::mem::replace(&mut self.phase, Phase::Idle(now)) else { return };
         env.base.pending.end(delivery.row);
         if !delivery.is_to_fallback {
+            // The walk goes on with another batch, which the fallbacks may take.
+            self.refusals.lasting.clear();
             self.phase = Phase::Idle(now.after_ms(HINT_RETRY_MS));
             return;
         }
-        self.refused_by.extend(delivery.awaited);
-        if receivers::choose(delivery.from.shelf, self.owed_to, &self.refused_by, env).is_none() {
-            self.refused_by.clear();
+        self.refusals.by.extend(delivery.awaited);
+        if receivers::choose(delivery.from.shelf, self.owed_to, &self.refusals, env).is_none() {
+            self.refusals = Refusals::default();
             if delivery.hints.len() <= 1 {
                 // If no fallback has room every hint is refused singly, so the walk must pause.
                 self.phase = Phase::Idle(now.after_ms(WATCH_MS));

@@ -19,9 +19,17 @@ pub(super) struct Receivers {
     pub(super) nodes: Vec<NodeId>,
 }
 
-/// The receivers of the hints for `owed_to` in one pseudo-shard; none if the hints must wait. `refused_by` names
-/// fallbacks to skip.
-pub(super) fn choose(shelf: Shard, owed_to: NodeId, refused_by: &[NodeId], env: &Env) -> Option<Receivers> {
+/// The fallbacks that have not taken a batch.
+#[derive(Debug, Default)]
+pub(super) struct Refusals {
+    /// All of them, also those that were busy or did not reply.
+    pub(super) by: Vec<NodeId>,
+    /// Those whose refusal may last: they are leaving, have no room, or keep one of the writes for another owner.
+    pub(super) lasting: Vec<NodeId>,
+}
+
+/// The receivers of the hints for `owed_to` in one pseudo-shard; none if the hints must wait.
+pub(super) fn choose(shelf: Shard, owed_to: NodeId, refusals: &Refusals, env: &Env) -> Option<Receivers> {
     let (table, view, (kind, shard)) = (env.table()?, &env.base.view, kind_of(shelf)?);
     let owners = |nodes| Receivers { role: TransferRole::Owner, nodes };
     if env.is_planted(Mutant::HintToExOwner) {
@@ -41,14 +49,15 @@ pub(super) fn choose(shelf: Shard, owed_to: NodeId, refused_by: &[NodeId], env: 
     if wanted.iter().all(|slot| is_reachable(&slot)) {
         return Some(owners(wanted.iter().flat_map(living).collect()));
     }
-    let must_pass_on = view.is_leaving() || (kind == HintKind::Copy && view.owns(shard));
+    let holds_up_move = kind == HintKind::Copy && view.owns(shard);
+    let must_pass_on = view.is_leaving() || holds_up_move;
     if !must_pass_on && !table.is_lost(owed_to) && !env.spares_hints(owed_to) {
         return None;
     }
     // With another fallback the write stays on as many disks as acknowledged it. This is not done merely because the
     // target was evicted: two fallbacks would pass the hint back and forth.
     if must_pass_on
-        && let Some(node) = env.fallbacks(shard.1).find(|node| is_up(*node) && !refused_by.contains(node))
+        && let Some(node) = env.fallbacks(shard.1).find(|node| is_up(*node) && !refusals.by.contains(node))
     {
         return Some(Receivers { role: TransferRole::Fallback(owed_to), nodes: vec![node] });
     }
@@ -60,11 +69,12 @@ pub(super) fn choose(shelf: Shard, owed_to: NodeId, refused_by: &[NodeId], env: 
         return (!nodes.is_empty() && alive().all(|slot| is_reachable(&slot))).then(|| owners(nodes));
     }
     // W slots are what the keyspace promises, and the others get the write from them. If owners were evicted and no
-    // fallback is left, the living slots must do: moves have to finish before the evicted copies can be rebuilt.
+    // fallback is left, the living slots must do: moves have to finish before the evicted copies can be rebuilt. For
+    // the same reason a move does not wait for a fallback whose refusal may last until that rebuild.
+    let is_spent = |node: &NodeId| table.is_lost(*node) || (holds_up_move && refusals.lasting.contains(node));
     let w = usize::from(table.keyspaces.get(&shard.0)?.settings.w);
     let alive = slots.iter().filter(is_alive).count();
-    let is_depleted =
-        (1..slots.len()).contains(&alive) && table.fallbacks(shard.1).iter().all(|&node| table.is_lost(node));
+    let is_depleted = (1..slots.len()).contains(&alive) && table.fallbacks(shard.1).iter().all(is_spent);
     let reachable = slots.iter().filter(is_reachable);
     let is_enough = reachable.clone().count() >= if is_depleted { w.min(alive) } else { w };
     is_enough.then(|| owners(reachable.flat_map(living).collect()))
