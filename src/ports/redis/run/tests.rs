@@ -39,7 +39,11 @@ impl Stage {
         let mut disk = SimDisk::default();
         let mut stage = Self {
             runner: Runner::new(Options { id: ClientId(1 << 64), durability: Durability::Os }),
-            node: Node::open(&mut disk, gtstore_node::Options { budget, ..node_options() }).unwrap(),
+            node: Node::open(
+                &mut disk,
+                gtstore_node::Options { budget, cache_bytes: 32 << 20, ..node_options() },
+            )
+            .unwrap(),
             disk,
             writer: LogWriter::default(),
             table: table(),
