@@ -142,7 +142,7 @@ class Trial:
     def read_slowly(self) -> None:
         readers = [self.connect() for _ in range(20)]
         for reader in readers:
-            reader.socket.sendall(b"GET big\r\n" * 200)
+            reader.socket.sendall(b"GET big\r\n" * 40)
         self.is_over.wait(5)
 
     def run_greedy_script(self) -> None:
