@@ -65,6 +65,9 @@ pub(crate) const REPLIES_BUDGET_PART: u64 = 32;
 /// Bytes of values that waiting requests hold, at which further ones get none. Strong requests and reads of eventual
 /// keys each have this much.
 pub(crate) const POOL_BYTES_MAX: usize = 256 << 20;
+/// How many times a value counts in the pool if it is proposed. It is then also in a frame, in the cache and in the
+/// log's buffer, twice if the frame is held, and so is a reply that is kept for a retry.
+pub(crate) const PROPOSED_COPIES: usize = 8;
 /// A request may hold this many bytes of values without a share of a pool, so that it never waits behind large ones.
 pub(crate) const POOL_BYTES_FREE: usize = BATCHED_VALUE_BYTES_MAX;
 /// The share of the memory budget that the cache may fill up to. It is gone well before puts are refused.

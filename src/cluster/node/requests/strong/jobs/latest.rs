@@ -2,7 +2,7 @@
 
 use super::call::Arena;
 use crate::env::Env;
-use crate::limits::JOB_LOADS_MAX;
+use crate::limits::{JOB_LOADS_MAX, PROPOSED_COPIES};
 use crate::pool::Share;
 use gtstore_engine::{Fetched, HashedKey, Loaded, Outline, Wanted};
 use gtstore_protocol::ring::{KeyspaceLimits, Level};
@@ -99,11 +99,11 @@ impl Reader<'_> {
         let outline = replica.engine.find(key).outline;
         let own = replica.accepted(key.shard, outline.as_ref());
         if own.ballot.term() != term {
-            // The takeover reads the register for this job.
+            // The takeover reads the register for this job, and proposes it.
             let siblings = outline.iter().flat_map(Outline::siblings);
             let length: usize = siblings.map(|sibling| sibling.content.kind.value_bytes()).sum();
             *room = room.checked_sub(length).ok_or(Miss::TooLarge)?;
-            reads.count(length)?;
+            reads.count(length * PROPOSED_COPIES)?;
             return Err(Miss::EarlierTerm);
         }
         let Some(sibling) =

@@ -15,7 +15,7 @@ use super::call::{Behind, Outcome};
 use super::ids::JobId;
 use super::job::{Job, Jobs, Later, Work};
 use crate::env::Env;
-use crate::limits::POOL_BYTES_FREE;
+use crate::limits::{POOL_BYTES_FREE, PROPOSED_COPIES};
 use crate::pool::Pool;
 use gtstore_values::register::Ran;
 use std::collections::BTreeMap;
@@ -44,7 +44,8 @@ impl Pacing {
         // Jobs with a share may be waiting for the end of a transaction.
         let is_unbounded = has_room || (matches!(job.work, Work::Step(_)) && !job.serves_client());
         job.reads.bytes = 0;
-        job.reads.bytes_max = if is_unbounded { usize::MAX } else { own.max(POOL_BYTES_FREE) };
+        job.reads.bytes_max =
+            if is_unbounded { usize::MAX } else { (own / copies(job)).max(POOL_BYTES_FREE) };
         // What the disk has delivered takes memory until its job has run, so that job never waits here.
         env.base.reply_room > 0 || !job.reads.loaded.is_empty() || !job.serves_client()
     }
@@ -65,18 +66,19 @@ impl Pacing {
         if reply_bytes.max(job.reads.bytes) > POOL_BYTES_FREE || job.reads.share.is_some() {
             // A write's registers stay in its proposal.
             let bytes = if job.is_read() { reply_bytes } else { reply_bytes.max(job.reads.bytes) };
+            let taken = bytes * copies(job);
             job.reads.release();
-            job.reads.share = (bytes > POOL_BYTES_FREE).then(|| self.pool.take(bytes));
+            job.reads.share = (bytes > POOL_BYTES_FREE).then(|| self.pool.take(taken));
         }
     }
 
     /// Counts what a job holds while it waits. Returns false if it was refused a value, and is now in the line instead.
     pub fn may_wait(&mut self, job: &mut Job, later: &Later, env: &Env) -> bool {
-        let (own, asked) = (job.reads.share_bytes(), job.reads.bytes);
+        let (own, asked, copies) = (job.reads.share_bytes(), job.reads.bytes, copies(job));
         match later {
             Later::Disk if asked > job.reads.bytes_max => {
                 // A job that has lost its share gets the whole pool next, so that it cannot lose it over and over.
-                let bytes = if own > 0 { asked.max(env.base.pool_bytes_max) } else { asked };
+                let bytes = (asked * copies).max(if own > 0 { env.base.pool_bytes_max } else { 0 });
                 self.line.insert(job.id.arrival, Waiter { job: job.id, bytes });
                 job.reads.release();
                 job.note(Behind::Calls);
@@ -91,8 +93,8 @@ impl Pacing {
             }
             Later::Disk | Later::Cell(_) | Later::Pause | Later::Never => {
                 let bytes = asked.min(job.reads.bytes_max);
-                if bytes > own.max(POOL_BYTES_FREE) {
-                    job.reads.share = Some(self.pool.take(bytes));
+                if bytes > (own / copies).max(POOL_BYTES_FREE) {
+                    job.reads.share = Some(self.pool.take(bytes * copies));
                 }
             }
         }
@@ -121,4 +123,9 @@ impl Pacing {
     pub fn taken(&self) -> usize {
         self.pool.taken()
     }
+}
+
+/// How many times the values of a job count.
+fn copies(job: &Job) -> usize {
+    if job.is_read() { 1 } else { PROPOSED_COPIES }
 }

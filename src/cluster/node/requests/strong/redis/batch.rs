@@ -2,6 +2,7 @@
 //! key, its address. Its receipt is written to that key's register, in the same frame as its changes.
 
 use crate::env::Env;
+use crate::limits::PROPOSED_COPIES;
 use crate::requests::strong::jobs::attempt::{Asked, Attempt, Reached, Scope};
 use crate::requests::strong::jobs::job::{Job, JobParts, Later, Work};
 use crate::requests::strong::jobs::leader::{Leader, RunResult, wait_for_time};
@@ -39,8 +40,9 @@ impl Leader {
             return Err(wait_for_time());
         }
         let mut reached = Vec::new();
-        // A batch loads no more than it may answer, and the other commands are sent again.
-        let mut keys = attempt.get_until(batch.keys().iter().map(asked), REDIS_RUNS_BYTES, env)?;
+        // A batch loads no more than it may answer and the pool holds. The other commands are sent again.
+        let bytes = REDIS_RUNS_BYTES.min(env.base.pool_bytes_max / if writes { PROPOSED_COPIES } else { 1 });
+        let mut keys = attempt.get_until(batch.keys().iter().map(asked), bytes, env)?;
         if keys.len() < batch.keys().len() {
             let rest = batch.rest_of_command(keys.len());
             keys.extend(attempt.get_all(rest.iter().map(asked), env)?);
