@@ -86,6 +86,9 @@ pub(crate) const START_SPARE_BYTES: u64 = 1 << 20;
 pub(crate) const VALUE_READS_MAX: usize = 4 * PENDING_ROWS_MAX;
 /// Reads of background work that may be queued. Compaction and scrubbing ask for a few at a time.
 pub(crate) const BACKGROUND_READS_MAX: usize = 256;
+/// How long a value that is too large for the loop to read may wait for a reader thread, in milliseconds. Its request
+/// has most likely timed out by then, and hundreds of such reads would hold up the requests that come after a crowd.
+pub(crate) const LARGE_READ_WAIT_MS: u64 = gtstore_protocol::limits::REQUEST_TTL_MS as u64;
 /// Largest read that the loop itself copies out of the page cache.
 pub(crate) const READ_AT_ONCE_BYTES_MAX: usize = 256 << 10;
 

@@ -17,7 +17,9 @@ mod open_files;
 mod tests;
 
 use super::files::{Files, forget_cached, read};
-use crate::limits::{BACKGROUND_READS_MAX, READ_AT_ONCE_BYTES_MAX, READ_TURN_BYTES_MAX, VALUE_READS_MAX};
+use crate::limits::{
+    BACKGROUND_READS_MAX, LARGE_READ_WAIT_MS, READ_AT_ONCE_BYTES_MAX, READ_TURN_BYTES_MAX, VALUE_READS_MAX,
+};
 use bytes::Bytes;
 use gtstore_engine::{FileName, ReadDone, ReadFault, ReadRequest, Stretch, index_file};
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
@@ -29,7 +31,7 @@ use std::fs::File;
 use std::io::{self, IoSliceMut};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Number of threads that read values. Disks can serve several reads in parallel.
 const VALUE_READERS: usize = 4;
@@ -89,9 +91,13 @@ impl Readers {
         let (open_files, mut files) = (Arc::clone(&self.open_files), files.share());
         let run = move || {
             prepare();
-            while let Some(request) = queue.pop() {
+            while let Some(queued) = queue.pop() {
+                let done = match queued.is_stale() {
+                    true => ReadDone { id: id_of(&queued.request), result: Err(ReadFault::Busy) },
+                    false => carry_out(&open_files, &mut files, &queued.request),
+                };
                 // Fails only if the event loop has exited.
-                let _ = news.send(carry_out(&open_files, &mut files, &request));
+                let _ = news.send(done);
                 if let Err(error) = waker.wake() {
                     log::error!("the loop cannot be woken: {error}");
                 }
@@ -229,9 +235,23 @@ struct Queue {
     max: usize,
 }
 
+#[derive(Debug)]
+struct Queued {
+    request: ReadRequest,
+    since: Instant,
+}
+
+impl Queued {
+    /// Whether this is a large value that has waited too long to be still wanted.
+    fn is_stale(&self) -> bool {
+        matches!(&self.request, ReadRequest::Value(stretch) if stretch.length as usize > READ_AT_ONCE_BYTES_MAX)
+            && self.since.elapsed() > Duration::from_millis(LARGE_READ_WAIT_MS)
+    }
+}
+
 #[derive(Debug, Default)]
 struct Inbox {
-    requests: VecDeque<ReadRequest>,
+    requests: VecDeque<Queued>,
     /// The bytes of values that may still begin to be read.
     room: usize,
     closed: bool,
@@ -253,21 +273,23 @@ impl Queue {
         if inbox.requests.len() >= self.max {
             return Some(request);
         }
-        inbox.requests.push_back(request);
+        inbox.requests.push_back(Queued { request, since: Instant::now() });
         drop(inbox);
         self.bell.notify_one();
         None
     }
 
     /// Waits for the next request. Returns `None` once the queue is closed.
-    fn pop(&self) -> Option<ReadRequest> {
+    fn pop(&self) -> Option<Queued> {
         let idle = |inbox: &mut Inbox| (inbox.requests.is_empty() || inbox.room == 0) && !inbox.closed;
         let mut inbox = self.bell.wait_while(self.inbox(), idle).unwrap_or_else(PoisonError::into_inner);
-        let request = if inbox.closed { None } else { inbox.requests.pop_front() };
-        if let Some(ReadRequest::Value(stretch)) = &request {
+        let queued = if inbox.closed { None } else { inbox.requests.pop_front() }?;
+        if let ReadRequest::Value(stretch) = &queued.request
+            && !queued.is_stale()
+        {
             inbox.room = inbox.room.saturating_sub(stretch.length as usize);
         }
-        request
+        Some(queued)
     }
 
     fn renew(&self, room: usize) {

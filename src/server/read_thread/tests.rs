@@ -164,3 +164,14 @@ fn values_beyond_the_bytes_of_a_turn_are_read_in_the_next() {
         bench.readers.end_turn(small);
     }
 }
+
+#[test]
+fn only_a_large_value_is_given_up_after_a_long_wait() {
+    let is_stale = |length: usize, waited_ms| {
+        let stretch = Stretch { id: ReadId(1), segment: 0, position: 0, length: length as u32 };
+        let since = Instant::now() - Duration::from_millis(waited_ms);
+        Queued { request: ReadRequest::Value(stretch), since }.is_stale()
+    };
+    assert!(is_stale(VALUE_BYTES_MAX, LARGE_READ_WAIT_MS + 1));
+    assert!(!is_stale(VALUE_BYTES_MAX, 0) && !is_stale(READ_AT_ONCE_BYTES_MAX, LARGE_READ_WAIT_MS + 1));
+}
