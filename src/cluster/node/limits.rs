@@ -35,9 +35,10 @@ pub(crate) const UNOWED_ROWS_MAX: usize = 4 * PENDING_ROWS_MAX;
 /// Most bytes of keys and values held by requests that were forwarded or wait for a disk read. Writes coordinated
 /// here are already in the engine and do not count.
 pub(crate) const PENDING_BYTES_MAX: usize = 256 << 20;
-/// The part of the memory budget that is left to the program's code and the kernel's buffers. A cgroup counts them, but
-/// the process's anonymous memory does not.
-pub(crate) const MEMORY_UNSEEN_BYTES: u64 = 8 << 20;
+/// The part of the memory budget that the stages leave out. 8 MiB are for the program's code and the kernel's buffers,
+/// which a cgroup counts but the process's anonymous memory does not. The rest is for the caps on buffers: each has a
+/// floor, so on a small node they add up to more than the margin that the stages leave.
+pub(crate) const MEMORY_RESERVE_BYTES: u64 = 24 << 20;
 /// The stages of memory pressure, in ascending order. The quarter above the refusal of puts is for deletes, copies from
 /// peers, bursts between two readings, and the page cache.
 pub(crate) const MEMORY_STAGES: [Threshold; 4] = [

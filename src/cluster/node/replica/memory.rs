@@ -1,6 +1,6 @@
 //! Decides from readings of the node's memory how large the cache may be, and what is refused. `space.rs` refuses it.
 //!
-//! Two measures count, as shares of the budget less [`MEMORY_UNSEEN_BYTES`]. *Used* memory is what the node needs
+//! Two measures count, as shares of the budget less [`MEMORY_RESERVE_BYTES`]. *Used* memory is what the node needs
 //! besides its cache: what the engine and the connections count, and an estimate of the rest. *Resident* memory is what
 //! the kernel counts. The allocator keeps freed memory for its next use, so resident memory may stay at its peak for
 //! ever. A node with few keys must not go on refusing puts after such a peak. So the estimate is capped, and resident
@@ -9,8 +9,8 @@
 
 use crate::limits::{
     CACHE_PERCENT_MAX, CACHE_PERCENT_MIN, CACHE_RESIDENT_PERCENT_MAX, MEMORY_FILLED_PERCENT,
-    MEMORY_HYSTERESIS_PERCENT, MEMORY_MARGIN_PART, MEMORY_STAGES, MEMORY_UNCOUNTED_PERCENT_MAX,
-    MEMORY_UNSEEN_BYTES, PLATEAU_GROWTH_PERCENT_MAX, PLATEAU_READINGS, READERS_BYTES_MIN,
+    MEMORY_HYSTERESIS_PERCENT, MEMORY_MARGIN_PART, MEMORY_RESERVE_BYTES, MEMORY_STAGES,
+    MEMORY_UNCOUNTED_PERCENT_MAX, PLATEAU_GROWTH_PERCENT_MAX, PLATEAU_READINGS, READERS_BYTES_MIN,
 };
 use gtstore_protocol::limits::BUDGET_BYTES_AMPLE;
 use gtstore_protocol::memory::{Allowance, Budget, MemoryFigures, Pressure};
@@ -180,7 +180,7 @@ impl Gauge {
     }
 
     fn usable(&self) -> u64 {
-        self.budget.bytes - MEMORY_UNSEEN_BYTES.min(self.budget.bytes / 4)
+        self.budget.bytes - MEMORY_RESERVE_BYTES.min(self.budget.bytes / 4)
     }
 
     fn log(&self) {
@@ -207,7 +207,7 @@ mod tests {
 
     /// Each row has keys, cache and resident memory, and then the expected pressure and cache limit.
     fn follow(rows: &[(u64, u64, u64, Pressure, u64)]) {
-        let mut gauge = Gauge::new(Budget { bytes: 100 * PERCENT + MEMORY_UNSEEN_BYTES });
+        let mut gauge = Gauge::new(Budget { bytes: 100 * PERCENT + MEMORY_RESERVE_BYTES });
         for &row in rows {
             let (keys, cache, resident, pressure, cache_max) = row;
             let [keys, cache, resident] = [keys, cache, resident].map(|share| share * PERCENT);
@@ -291,7 +291,7 @@ mod tests {
         for (keys, resident, readers, part) in
             [(15, 15, 30, 1), (15, 45, 20, 1), (70, 70, 10, 2), (15, 90, 0, 8)]
         {
-            let mut gauge = Gauge::new(Budget { bytes: 100 * PERCENT + MEMORY_UNSEEN_BYTES });
+            let mut gauge = Gauge::new(Budget { bytes: 100 * PERCENT + MEMORY_RESERVE_BYTES });
             gauge.look(Reading { keys: keys * PERCENT, resident: resident * PERCENT, ..Reading::default() });
             let buffers = Budget { bytes: gauge.budget.bytes / part };
             assert_eq!(

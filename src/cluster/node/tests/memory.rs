@@ -1,7 +1,7 @@
 //! Tests of what a node refuses as it nears its memory budget.
 
 use super::*;
-use crate::limits::MEMORY_UNSEEN_BYTES;
+use crate::limits::MEMORY_RESERVE_BYTES;
 use gtstore_protocol::memory::{Budget, Pressure};
 use gtstore_protocol::ring::{Durability, Level};
 use gtstore_protocol::types::Room;
@@ -12,7 +12,7 @@ use gtstore_protocol::wire::peer::Heartbeat;
 const PERCENT: u64 = 10 << 20;
 
 fn stage_at(level: Level) -> Stage {
-    let budget = Budget { bytes: 100 * PERCENT + MEMORY_UNSEEN_BYTES };
+    let budget = Budget { bytes: 100 * PERCENT + MEMORY_RESERVE_BYTES };
     let table = Table { level, ..table(1, settled(&[1, 2, 3])) };
     Stage::opened(SimDisk::default(), &table, Options { budget, ..options("node1") })
 }

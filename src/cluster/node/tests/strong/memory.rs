@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Options;
+use crate::limits::MEMORY_RESERVE_BYTES;
 use crate::tests::{options, terms};
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::NodeId;
@@ -10,6 +11,8 @@ use gtstore_values::batch::Head;
 use gtstore_values::call::Call;
 
 const BUDGET: Budget = Budget { bytes: 128 << 20 };
+/// One percent of the memory by which the stages are reckoned.
+const PERCENT: u64 = (BUDGET.bytes - MEMORY_RESERVE_BYTES) / 100;
 
 impl Cluster {
     fn within_budget(planted: Planted) -> Self {
@@ -18,7 +21,7 @@ impl Cluster {
 
     /// Has these nodes use a share of their budget, and lets their peers hear of it.
     fn fill(&mut self, nodes: &[u32], percent: u64) {
-        nodes.iter().for_each(|&id| _ = self.host(id).node.note_memory(0, BUDGET.bytes / 100 * percent));
+        nodes.iter().for_each(|&id| _ = self.host(id).node.note_memory(0, percent * PERCENT));
         self.pass(2000);
     }
 
@@ -93,7 +96,7 @@ fn a_queue_is_drained_when_all_its_owners_are_at_the_last_stage() {
 fn with_most_owners_out_of_memory_puts_are_refused_until_there_is_room_again() {
     let mut cluster = Cluster::within_budget(Planted::NONE);
     cluster.put(1, "a");
-    cluster.fill(&[2, 3], 72);
+    cluster.fill(&[2, 3], 77);
     assert_eq!([cluster.put(1, "b"), cluster.get(1)], ["failed", "a"]);
     assert_eq!([cluster.act(1, Action::Delete), cluster.get(1)], ["applied", "missing"]);
     cluster.fill(&[2, 3], 10);
@@ -112,7 +115,7 @@ fn a_leader_without_memory_hands_over_and_takes_no_new_key_at_the_last_stage() {
 #[test]
 fn an_owner_at_the_last_stage_helps_the_next_leader_to_finish_an_acknowledged_transaction() {
     let mut cluster = Cluster::within_budget(Planted::NONE).leave_pair_unmerged();
-    _ = cluster.host(3).node.note_memory(0, BUDGET.bytes / 100 * 90);
+    _ = cluster.host(3).node.note_memory(0, 90 * PERCENT);
     cluster.connect(&[2, 3]);
     assert_eq!(cluster.get_pair(2), ["a", "a"]);
 }
