@@ -17,6 +17,10 @@ pub(crate) const BUDGET_BYTES_MIN: u64 = 64 << 20;
 pub(crate) const TUNED_BELOW_BYTES: u64 = 1 << 30;
 /// The smallest block that is then mapped separately. It is the size with which glibc begins.
 pub(crate) const MAPPED_BYTES_MIN: usize = 128 << 10;
+/// Below this limit a node has no room either for the freed buffers of a crowd, which have about 64 KiB each. Mapping
+/// begins at [`TINY_MAPPED_BYTES_MIN`] there.
+pub(crate) const TINY_BELOW_BYTES: u64 = 256 << 20;
+pub(crate) const TINY_MAPPED_BYTES_MIN: usize = 32 << 10;
 /// The pause between two readings of a node's memory is one millisecond for this many bytes of its budget. A flood of
 /// 1 GB/s then takes a sixteenth of the budget between two readings.
 pub(crate) const MEMORY_LOOK_BYTES_PER_MS: u64 = 16 << 20;

@@ -4,7 +4,9 @@
 //! `cgroup-v1/memory.rst` describe the files, and cgroups(7) the lines of `/proc/self/cgroup`.
 
 use crate::args::size;
-use crate::limits::{BUDGET_BYTES_MIN, MAPPED_BYTES_MIN, TUNED_BELOW_BYTES};
+use crate::limits::{
+    BUDGET_BYTES_MIN, MAPPED_BYTES_MIN, TINY_BELOW_BYTES, TINY_MAPPED_BYTES_MIN, TUNED_BELOW_BYTES,
+};
 use gtstore_protocol::memory::Budget;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -36,16 +38,18 @@ pub(crate) fn tune_allocator() {
     const MARK: &str = "_GTSTORE_TUNED";
     const MAPPED_FROM: &str = "MALLOC_MMAP_THRESHOLD_";
     let is_tuned = [MARK, MAPPED_FROM].iter().any(|name| env::var_os(name).is_some());
-    if !cfg!(target_env = "gnu") || is_tuned || memory_bytes() >= TUNED_BELOW_BYTES {
+    let limit = memory_bytes();
+    if !cfg!(target_env = "gnu") || is_tuned || limit >= TUNED_BELOW_BYTES {
         return;
     }
+    let mapped_from = if limit < TINY_BELOW_BYTES { TINY_MAPPED_BYTES_MIN } else { MAPPED_BYTES_MIN };
     // If the program was started through its loader, the path is the loader's.
     let is_own =
         |path: &PathBuf| path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"gtstore"));
     let mut args = env::args_os();
     let (Some(program), Some(name)) = (env::current_exe().ok().filter(is_own), args.next()) else { return };
     let mut command = Command::new(program);
-    command.arg0(name).args(args).env(MARK, "1").env(MAPPED_FROM, MAPPED_BYTES_MIN.to_string());
+    command.arg0(name).args(args).env(MARK, "1").env(MAPPED_FROM, mapped_from.to_string());
     // If this fails, the node runs with the allocator as it is.
     let _ = command.exec();
 }
