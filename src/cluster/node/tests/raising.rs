@@ -58,6 +58,24 @@ fn a_write_is_raised_above_an_older_one_and_a_copy_that_has_replaced_it_is_not_c
     assert!(matches!(stage.told(), Some(DataResult::Stored { .. })));
 }
 
+/// Whether a write is acknowledged at once, although an owner in its quorum holds an older write that wins over it.
+fn is_acknowledged_while_outranked(planted: Planted) -> bool {
+    let options = Options { planted, ..options("node1") };
+    let mut stage = Stage::opened(SimDisk::default(), &table(1, settled(&[1, 2, 3])), options);
+    stage.ask(put(5, None, "first"));
+    let (request, _) = stored(&mut stage, 2);
+    stage.answer(3, request, below(HIGHER));
+    stage.sync();
+    matches!(stage.told(), Some(DataResult::Stored { .. }))
+}
+
+/// The simulator rarely finds this bug.
+#[test]
+fn a_coordinator_that_does_not_raise_is_caught() {
+    assert!(!is_acknowledged_while_outranked(Planted::NONE));
+    assert!(is_acknowledged_while_outranked(Planted::one(Mutant::SkipRaise)));
+}
+
 /// Has node 2 send node 1 this object to store.
 fn bring(stage: &mut Stage, object: &Object) {
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };
