@@ -80,6 +80,9 @@ impl Run {
     /// only one copy may be on that disk.
     fn return_empty(&mut self, rng: &mut Rng, owner: ProcId) {
         let Some(dead) = self.world.node_id(owner) else { return };
+        // A member that has just returned doubts its copies until it has compared them with every other owner. If one
+        // of those dies first, the doubt stays, and the manager rightly leaves the replacement to the operator.
+        self.comes_true(HEAL_US, |run| !run.is_another_comparing(owner));
         self.world.lose_for_good(owner);
         self.pass(rng.below(NOTICE_US));
         let successor = self.world.add_in_place_of(owner);
@@ -97,6 +100,14 @@ impl Run {
         self.until(HEAL_US, "an empty node did not take the place of the dead member", |run| {
             run.world.state_of(dead) == Some(MemberState::Removed)
         });
+    }
+
+    /// Whether a node other than `owner` has copies that it has yet to compare with those of the other owners.
+    fn is_another_comparing(&self, owner: ProcId) -> bool {
+        self.world.nodes().filter(|&(proc, _)| proc != owner).any(|(_, node)| {
+            let status = node.cluster_status();
+            status.nodes.iter().any(|row| row.node == status.observer && row.vitals.forgetful > 0)
+        })
     }
 
     /// Lets a process reach only the manager.

@@ -179,6 +179,22 @@ fn an_operators_replacement_succeeds_before_during_and_after_the_automatic_one()
 }
 
 #[test]
+fn owners_that_doubt_their_copies_leave_the_replacement_to_the_operator() {
+    let mut bench = cluster(Planted::NONE);
+    bench.die(5);
+    bench.incomplete.extend((1..=4).map(|node| (node, (0, 1))));
+    come_in_place_of(&mut bench, 5, 6);
+    settle(&mut bench);
+    assert_eq!((bench.state(5), bench.copies(6)), (Normal, 0));
+
+    bench.command(ClusterCommand::Stage(Change::Replace { dead: NodeId(5), by: Some(NodeId(6)) }));
+    let epoch = bench.command(ClusterCommand::Plan).epoch;
+    bench.command(ClusterCommand::Apply { epoch });
+    settle(&mut bench);
+    assert_eq!((bench.state(5), bench.state(6)), (Removed, Normal));
+}
+
+#[test]
 fn a_successor_that_loses_its_disk_during_the_rebuild_is_succeeded_too() {
     let mut bench = cluster(Planted::NONE);
     bench.die(5);
