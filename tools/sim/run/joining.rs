@@ -5,7 +5,7 @@
 use super::served::{NOTICE_US, Probe};
 use super::{HEAL_US, Run};
 use crate::process::ProcId;
-use crate::world::MANAGER;
+use crate::world::{Deed, MANAGER, Outside};
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, MemberState, Table};
 use gtstore_protocol::types::NodeId;
@@ -80,9 +80,6 @@ impl Run {
     /// only one copy may be on that disk.
     fn return_empty(&mut self, rng: &mut Rng, owner: ProcId) {
         let Some(dead) = self.world.node_id(owner) else { return };
-        // A member that has just returned doubts its copies until it has compared them with every other owner. If one
-        // of those dies first, the doubt stays, and the manager rightly leaves the replacement to the operator.
-        self.comes_true(HEAL_US, |run| !run.is_another_comparing(owner));
         self.world.lose_for_good(owner);
         self.pass(rng.below(NOTICE_US));
         let successor = self.world.add_in_place_of(owner);
@@ -97,14 +94,22 @@ impl Run {
         for (&id, keyspace) in table.keyspaces.iter().filter(|(_, keyspace)| keyspace.settings.w == 1) {
             self.world.ask_as_operator(Edit::Set(KeyspaceSettings { w: 2, ..keyspace.settings }).request(id));
         }
-        self.until(HEAL_US, "an empty node did not take the place of the dead member", |run| {
-            run.world.state_of(dead) == Some(MemberState::Removed)
-        });
+        let is_replaced = |run: &Self| run.world.state_of(dead) == Some(MemberState::Removed);
+        if self.comes_true(HEAL_US, is_replaced) {
+            return;
+        }
+        // A member that has just returned doubts its copies until it has compared them with every other owner. If one
+        // of those dies first, the doubt stays, and the manager rightly leaves the replacement to the operator.
+        if !self.has_doubting_node() {
+            return self.broken.push("an empty node did not take the place of the dead member".to_owned());
+        }
+        self.world.order(0, Outside::Operator(Deed::GiveUp(dead)));
+        self.until(HEAL_US, "the operator could not replace the dead member", is_replaced);
     }
 
-    /// Whether a node other than `owner` has copies that it has yet to compare with those of the other owners.
-    fn is_another_comparing(&self, owner: ProcId) -> bool {
-        self.world.nodes().filter(|&(proc, _)| proc != owner).any(|(_, node)| {
+    /// Whether a node has copies that it has yet to compare with those of the other owners.
+    fn has_doubting_node(&self) -> bool {
+        self.world.nodes().any(|(_, node)| {
             let status = node.cluster_status();
             status.nodes.iter().any(|row| row.node == status.observer && row.vitals.forgetful > 0)
         })
