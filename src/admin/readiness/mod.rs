@@ -134,8 +134,9 @@ impl Verdict {
 }
 
 impl Facts {
-    /// The addresses of the owners with lower numbers, if this node must hold up a drain unless one of them is out of
-    /// memory. `None` if it has room, if another server holds the drain up already, or if no other node could serve.
+    /// Of all full nodes, only the one with the lowest number holds up a drain. The owners with lower numbers are
+    /// asked about their memory, and this returns their addresses. It is `None` if this node has room or is the only
+    /// owner, if an owner is down, or if one with a lower number lacks room.
     #[must_use]
     pub fn earlier_owners(&self) -> Option<Vec<String>> {
         let earlier = || self.other_owners().filter(|row| row.node < self.status.observer);
