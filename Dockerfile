@@ -33,7 +33,7 @@ ENV TMPDIR=/data
 USER 65532:65532
 WORKDIR /data
 VOLUME /data
-EXPOSE 7400 8400 7401 8401 7379
+EXPOSE 7400 8400 7401 8401 7379 26379
 HEALTHCHECK --interval=10s --timeout=10s --start-period=1m CMD ["gtstore", "ready"]
 STOPSIGNAL SIGTERM
 CMD ["gtstore", "--help"]

@@ -8,6 +8,7 @@
 # and users. A second cluster needs volumes and ports of its own: COMPOSE_PROJECT_NAME=second GTSTORE_PORT_PREFIX=1.
 #
 # Clients are told to reach node N as nodeN.localhost:740N. That is a container's alias inside, and loopback outside.
+# The same holds for the Redis ports, from 7379 on. Each is also a sentinel, and so is nodeN:26379 inside.
 
 x-managers: &managers "manager.localhost:${GTSTORE_PORT_PREFIX-}7400,manager2.localhost:${GTSTORE_PORT_PREFIX-}7302,\
   manager3.localhost:${GTSTORE_PORT_PREFIX-}7303"
@@ -42,6 +43,7 @@ x-node: &node
     GTSTORE_MANAGER: *managers
     GTSTORE_NODE_OPEN: "true"
     GTSTORE_NODE_CACHE_BYTES: 256MiB
+    GTSTORE_NODE_SENTINEL: 0.0.0.0:26379
 
 services:
   manager:
@@ -88,75 +90,75 @@ services:
   node1:
     <<: *node
     command: >-
-      gtstore-storage --host node1 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7401 --http 0.0.0.0:8401 --redis 0.0.0.0:7379
-      --advertise-clients node1.localhost --advertise-redis 127.0.0.1:${GTSTORE_PORT_PREFIX-}7379
+      gtstore-storage --host node1 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7401 --http 0.0.0.0:8401
+      --redis 0.0.0.0:${GTSTORE_PORT_PREFIX-}7379 --advertise-clients node1.localhost --advertise-redis node1.localhost
     networks: {default: {aliases: [node1.localhost]}}
     volumes: [node1:/data]
     ports:
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7401:${GTSTORE_PORT_PREFIX-}7401
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}8401:8401
-      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7379:7379
+      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7379:${GTSTORE_PORT_PREFIX-}7379
 
   node2:
     <<: *node
     command: >-
-      gtstore-storage --host node2 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7402 --http 0.0.0.0:8401 --redis 0.0.0.0:7379
-      --advertise-clients node2.localhost --advertise-redis 127.0.0.1:${GTSTORE_PORT_PREFIX-}7380
+      gtstore-storage --host node2 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7402 --http 0.0.0.0:8401
+      --redis 0.0.0.0:${GTSTORE_PORT_PREFIX-}7380 --advertise-clients node2.localhost --advertise-redis node2.localhost
     networks: {default: {aliases: [node2.localhost]}}
     volumes: [node2:/data]
     ports:
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7402:${GTSTORE_PORT_PREFIX-}7402
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}8402:8401
-      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7380:7379
+      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7380:${GTSTORE_PORT_PREFIX-}7380
 
   node3:
     <<: *node
     command: >-
-      gtstore-storage --host node3 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7403 --http 0.0.0.0:8401 --redis 0.0.0.0:7379
-      --advertise-clients node3.localhost --advertise-redis 127.0.0.1:${GTSTORE_PORT_PREFIX-}7381
+      gtstore-storage --host node3 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7403 --http 0.0.0.0:8401
+      --redis 0.0.0.0:${GTSTORE_PORT_PREFIX-}7381 --advertise-clients node3.localhost --advertise-redis node3.localhost
     networks: {default: {aliases: [node3.localhost]}}
     volumes: [node3:/data]
     ports:
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7403:${GTSTORE_PORT_PREFIX-}7403
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}8403:8401
-      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7381:7379
+      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7381:${GTSTORE_PORT_PREFIX-}7381
 
   node4:
     <<: *node
     command: >-
-      gtstore-storage --host node4 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7404 --http 0.0.0.0:8401 --redis 0.0.0.0:7379
-      --advertise-clients node4.localhost --advertise-redis 127.0.0.1:${GTSTORE_PORT_PREFIX-}7382
+      gtstore-storage --host node4 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7404 --http 0.0.0.0:8401
+      --redis 0.0.0.0:${GTSTORE_PORT_PREFIX-}7382 --advertise-clients node4.localhost --advertise-redis node4.localhost
     networks: {default: {aliases: [node4.localhost]}}
     volumes: [node4:/data]
     ports:
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7404:${GTSTORE_PORT_PREFIX-}7404
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}8404:8401
-      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7382:7379
+      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7382:${GTSTORE_PORT_PREFIX-}7382
 
   node5:
     <<: *node
     command: >-
-      gtstore-storage --host node5 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7405 --http 0.0.0.0:8401 --redis 0.0.0.0:7379
-      --advertise-clients node5.localhost --advertise-redis 127.0.0.1:${GTSTORE_PORT_PREFIX-}7383
+      gtstore-storage --host node5 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7405 --http 0.0.0.0:8401
+      --redis 0.0.0.0:${GTSTORE_PORT_PREFIX-}7383 --advertise-clients node5.localhost --advertise-redis node5.localhost
     networks: {default: {aliases: [node5.localhost]}}
     volumes: [node5:/data]
     ports:
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7405:${GTSTORE_PORT_PREFIX-}7405
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}8405:8401
-      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7383:7379
+      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7383:${GTSTORE_PORT_PREFIX-}7383
 
   node6:
     <<: *node
     profiles: [sixth]
     command: >-
-      gtstore-storage --host node6 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7406 --http 0.0.0.0:8401 --redis 0.0.0.0:7379
-      --advertise-clients node6.localhost --advertise-redis 127.0.0.1:${GTSTORE_PORT_PREFIX-}7384
+      gtstore-storage --host node6 --listen 0.0.0.0:${GTSTORE_PORT_PREFIX-}7406 --http 0.0.0.0:8401
+      --redis 0.0.0.0:${GTSTORE_PORT_PREFIX-}7384 --advertise-clients node6.localhost --advertise-redis node6.localhost
     networks: {default: {aliases: [node6.localhost]}}
     volumes: [node6:/data]
     ports:
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7406:${GTSTORE_PORT_PREFIX-}7406
       - 127.0.0.1:${GTSTORE_PORT_PREFIX-}8406:8401
-      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7384:7379
+      - 127.0.0.1:${GTSTORE_PORT_PREFIX-}7384:${GTSTORE_PORT_PREFIX-}7384
 
 volumes:
   manager:

@@ -113,9 +113,10 @@ class Trial:
             replies = client.replies.read(len(STORED))
             if replies != STORED:
                 if b"out of memory" in replies and self.refused_at is None:
-                    self.refused_at = self.keys
+                    # A busy node may not answer. The refusal is then noted at the next attempt.
                     budget = self.metric("gtstore_memory_budget_bytes")
                     self.filled_share = self.metric("gtstore_memory_key_bytes") / budget
+                    self.refused_at = self.keys
                 return
             self.keys += KEYS_AT_ONCE
 

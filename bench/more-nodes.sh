@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Whether cost stays flat: the servers' CPU time per command of `redis-benchmark --cluster` on nine nodes and on three,
-# in turns, and then what idle strong keyspaces cost on the three. Needs redis-cli and redis-benchmark.
+# in turns, and then what idle strong keyspaces cost on the three. The database is spread. Needs redis-cli and
+# redis-benchmark.
 #
 #   bench/more-nodes.sh [--nodes 9] [--requests 192000] [--rounds 5] [--keyspaces 100] [--seconds 60]
 set -euo pipefail
@@ -14,7 +15,7 @@ parse_options --nodes --requests --rounds --keyspaces --seconds -- "$@"
 # cluster NAME NODES: later commands use its manager.
 cluster() {
   start_manager "$1" --http off --min-nodes "$2"
-  for node in $(seq "$2"); do start_node "$1-$node" --http off; done
+  for node in $(seq "$2"); do start_node "$1-$node" --http off --redis-placement spread; done
   await_nodes "$2"
   redis-cli -p "$(port_of "$1")" set ready yes >/dev/null
 }

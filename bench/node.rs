@@ -197,6 +197,7 @@ impl Cluster {
             scrub_bytes_per_second: 0,
             classes: gtstore_values::events::Classes::default(),
             page_bytes: gtstore_values::limits::PAGE_BYTES,
+            step_bytes: gtstore_protocol::limits::STEP_BYTES_MAX,
             runs_scripts: true,
             script_clock: None,
             hint_bytes_max: 4096,

@@ -9,7 +9,7 @@
 # Clients are connected to a node that does not lead the queue.
 #
 #   faults   The leader is killed after an eighth of the jobs. After a quarter a new node replaces it, and then another
-#            joins, so that the keys have several sets of owners. The last quarter is added once they have moved. Redis
+#            joins, and the database is spread over the four. The last quarter is added once its keys have moved. Redis
 #            is not disturbed. Fails if a job is lost or cannot be added, or if more jobs run twice than on Redis.
 #   calm     The medians of jobs a second, and of all servers' CPU time per job. The stores take turns. With --leader
 #            the clients are connected to the leader.
@@ -84,6 +84,7 @@ replace_and_grow() {
   pause=0.5 await has_owners 3
   start_node node-5 --http off
   pause=0.5 await has_owners 4
+  "$bin/gtstore" keyspace set redis-0 --placement spread >/dev/null
 }
 
 # work_off STORE: one run. Sets `lost`, `doubled`, `rate`, and by the mode `left` or `cpu_per_job`.
@@ -119,7 +120,7 @@ work_off() {
   else
     # A job that the library still holds may run again.
     deadline=$((SECONDS + patience))
-    while left=$("${client[@]}" left); [ "$left" != 0 ] && [ $SECONDS -lt $deadline ]; do sleep 1; done
+    while left=$("${client[@]}" left | wc -l); [ "$left" != 0 ] && [ $SECONDS -lt $deadline ]; do sleep 1; done
   fi
   mapfile -t below < <(descendants "$workers")
   stop KILL "$workers" "${below[@]}"

@@ -34,6 +34,9 @@ benchmarks=(
   "--bench peers $brief --out $dir/releases.md --against $bin --work context --transfer-kib 1"
   "bench/queues.sh --modes calm --jobs 16 --rounds 1 --libraries celery,rq,bullmq --sectors 64"
   "bench/queues.sh --modes faults --jobs 80 --libraries sidekiq --sectors 64"
+  "bench/failover.sh --jobs 40 --rate 20 --libraries sidekiq --faults kill,cut --sectors 64"
+  "bench/backlog.sh --jobs 50 --sectors 16"
+  "bench/plain-clients.sh --nodes 4 --requests 1920 --jobs 10 --rounds 1"
   "bench/managers.sh --minutes 0.05 --every 3 --rate 20"
   "bench/tenfold.sh --keys 500"
   "bench/instructions.sh --ops 100 --keys 100 --pipeline 1 --nodes 1"
@@ -47,6 +50,7 @@ benchmarks=(
   "bench/stopped-node.sh --seconds 1 --percent 5 --keys 500"
   "bench/cluster.sh --rounds 1 --keys 1000 --ops 1000 --conns 7 --pipeline 4 --charts $dir"
   "bench/import-export.sh --records 1000 --nodes 1"
+  "bench/move-in.sh --keys 600 --rate 100 --seconds 1"
   "bench/against.sh $bin --rounds 1 --keys 1000 --rate 500 --seconds 0.3"
   "bench/redis.sh --rounds 1 --keys 300 --requests 480 --pipelines 2 --tests set,get,lpush"
   "bench/eviction.sh --keys 200"
@@ -81,9 +85,12 @@ run() {
   case ${words[0]} in
     --bench) words=("$(sed -n "s|.*(\(.*/deps/${words[1]}-[0-9a-f]*\))\$|\1|p" <<<"$built")" "${words[@]:2}") ;;
     bench/redis.sh | bench/more-nodes.sh) needs=(redis-server redis-benchmark) ;;
-    bench/eviction.sh) needs=(redis-server) ;;
+    bench/eviction.sh | bench/move-in.sh) needs=(redis-server) ;;
     bench/wake.sh) needs=(redis-server redis-cli) ;;
     bench/queues.sh | bench/scripts.sh) needs=(redis-server redis-benchmark sidekiq target/applications/bin/celery) ;;
+    bench/backlog.sh) needs=(redis-server curl php target/applications/bin/celery) ;;
+    bench/plain-clients.sh) needs=(redis-benchmark target/applications/bin/celery) ;;
+    bench/failover.sh) needs=(redis-cli curl sidekiq target/applications/bin/celery) ;;
     bench/watch.sh) needs=(etcd) ;;
     bench/instructions.sh) needs=(valgrind) ;;
     bench/open-page.sh) needs=(chromium chromedriver) ;;

@@ -9,8 +9,8 @@ use gtstore_sim::catches::{CATCHES, SEEDS_MAX};
 use gtstore_sim::overload::{Yield, overload};
 use gtstore_sim::scale::measure;
 use gtstore_sim::{
-    LARGE_COUNT, OPS, REDIS_OPS, RESIZING_SEEDS, Report, StrongReport, TROUBLE_COUNT, TransactionReport, run,
-    run_redis,
+    LARGE_COUNT, OPS, PLACING_SEEDS, REDIS_OPS, RESIZING_SEEDS, Report, StrongReport, TROUBLE_COUNT,
+    TransactionReport, run, run_redis,
 };
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -41,6 +41,7 @@ sweeps! {
     an_upgrade_under_faults_ends_and_breaks_no_promise: Upgrades, 0..10;
     a_flush_drops_no_write_that_follows_its_reply: Flushes, 0..10;
     blocked_clients_are_served_soon_and_in_order: Waiters, 0..6;
+    no_cache_of_a_redis_client_stays_stale: Caches, 0..6;
     a_subscriber_gets_all_messages_in_order_or_is_closed: Channels, 0..4;
     requests_succeed_through_every_trouble_or_soon_after: Troubles, 0..4 * TROUBLE_COUNT;
     distant_peers_are_reached_and_their_deaths_are_known: Large, 0..LARGE_COUNT;
@@ -51,6 +52,14 @@ sweeps! {
     managers_that_change_and_lose_their_disks_make_one_table_for_each_epoch: Managers, 0..20;
     no_crash_undoes_an_acknowledged_change_of_users: Users, 0..24;
     every_port_serves_each_user_just_what_its_rights_allow: Rights, 0..8;
+}
+
+#[test]
+fn every_promise_is_kept_while_placements_change() {
+    sweep(Placements, 0..6);
+    for scenario in [Redis, Backups] {
+        sweep(scenario, PLACING_SEEDS..PLACING_SEEDS + 2);
+    }
 }
 
 #[test]
@@ -180,7 +189,8 @@ macro_rules! catches {
 catches! {
     bugs_of_eventual_keyspaces_are_caught: Eventual;
     bugs_of_strong_keyspaces_are_caught: Strong, Transactions;
-    bugs_of_the_redis_port_are_caught: Redis, Flushes, Waiters, Channels;
+    bugs_of_placements_are_caught: Placements;
+    bugs_of_the_redis_port_are_caught: Redis, Flushes, Waiters, Caches, Channels;
     bugs_under_troubles_are_caught: Troubles, Large, Overload;
     bugs_of_backups_and_erasures_are_caught: Backups, Erasures;
     bugs_of_watches_and_mirrors_are_caught: Watches, Mirrors;

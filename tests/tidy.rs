@@ -213,3 +213,21 @@ fn the_page_of_the_library_lists_every_method_of_the_blocking_client() {
     }
     report("docs/client.md has each public method in the first column of its type's table", &broken);
 }
+
+/// The Redis port knows a limit's error by its first words. A reworded error would no longer be counted.
+#[test]
+fn the_errors_that_count_as_refusals_by_limits_still_exist() {
+    const TABLE: &str = "src/ports/redis/session/refusals.rs";
+    let (table, others): (Vec<_>, Vec<_>) = sources().into_iter().partition(|source| source.path == TABLE);
+    let others: Vec<_> =
+        others.iter().filter(|it| it.path.starts_with("src/") && !it.path.contains("test")).collect();
+    let mut broken = Vec::new();
+    for (number, line) in table[0].code() {
+        for (_, words) in line.split('"').skip(1).step_by(2).filter_map(|text| text.split_once(' ')) {
+            if !others.iter().any(|source| source.text.contains(words)) {
+                broken.push(format!("{TABLE}:{number}: no error says `{words}`"));
+            }
+        }
+    }
+    report("name each limit's error as it is worded now", &broken);
+}

@@ -3,12 +3,12 @@
 #
 #   tools/fuzz.sh [--seconds 600] [TARGET...]
 #
-# The targets are frames, http, resp, log, backup, rdb and x509. Each ends at its first finding, and the script then
+# The targets are frames, http, resp, log, backup, rdb, restore and x509. Each ends at its first finding, and the script then
 # fails. Inputs, logs and findings stay in target/fuzzing. See tools/fuzz/README.md.
 set -euo pipefail
 usage() { sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0"; exit 2; }
 
-all=(frames http resp log backup rdb x509) targets=() seconds=600
+all=(frames http resp log backup rdb restore x509) targets=() seconds=600
 while [ $# -gt 0 ]; do
   if [[ $1 == --seconds && ${2:-} =~ ^[1-9][0-9]*$ ]]; then
     seconds=$2

@@ -4,12 +4,14 @@ use super::diagnosis::{Diagnosis, MAJORITY_LOST, diagnose, repairs};
 use super::finding::{Finding, count_of, describe, listed, names, what_to_do};
 use super::json::{json_side, object};
 use super::names::Names;
+use super::refused;
 use super::service::Side;
 use super::survey::{MANAGER, Survey, answered};
 use super::transaction::in_doubt;
 use gtstore_protocol::ring::{MemberState, Table};
 use gtstore_protocol::text::human_span;
 use gtstore_protocol::types::{Health, NodeId};
+use gtstore_protocol::wire::RedisRefusal;
 use gtstore_protocol::wire::client::{ClusterStatus, InDoubt};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
@@ -71,6 +73,7 @@ pub struct Checkup {
     backup_age_ms: Option<u64>,
     /// The keyspaces with the fewest copies; `None` if no keyspace has fewer than `default`.
     weakest: Option<Weakest>,
+    redis_refusals: Vec<RedisRefusal>,
 }
 
 /// The keyspaces that have the fewest copies.
@@ -122,6 +125,7 @@ impl Checkup {
             repairs: repairs(survey),
             prepared: survey.prepared.0.clone(),
             open,
+            redis_refusals: refused::latest(survey),
             backup_age_ms: answered(&survey.reports).filter_map(|(_, it)| it.condition.backup_age_ms).min(),
             weakest: survey.table.as_ref().and_then(Weakest::of).filter(|it| it.copies < survey.status.n),
         }
@@ -210,6 +214,7 @@ impl Checkup {
             + &weakest.unwrap_or_default()
             + &backup.unwrap_or_default()
             + &self.prepared_report()
+            + &refused::report(&self.redis_refusals)
             + &self.open_report()
     }
 
@@ -282,6 +287,7 @@ impl Checkup {
             object([("keyspaces", names.clone().into()), ("copies", (*copies).into())])
         });
         json.insert("weakest".to_owned(), weakest.into());
+        json.insert("redis_refusals".to_owned(), self.redis_refusals.iter().map(refused::json).collect());
         json.insert("open".to_owned(), self.open.iter().map(|node| node.0).collect());
         json
     }

@@ -84,9 +84,7 @@ pub fn losses(table: &Table, dead: &BTreeSet<NodeId>, reports: &Replies<SelfRepo
     let keyspaces = table.keyspaces.iter().filter(|(_, keyspace)| !keyspace.is_draining());
     let loss = keyspaces.filter_map(|(&id, keyspace)| {
         let is_lost = |&sector: &SectorId| {
-            let holders = || {
-                table.sector(sector).holders(keyspace.settings.n.into()).filter(|&node| !table.is_lost(node))
-            };
+            let holders = || table.holders_of((id, sector)).filter(|&node| !table.is_lost(node));
             let is_incomplete = |node: NodeId| {
                 let condition = reports.get(&node).and_then(|report| Some(&report.as_ref().ok()?.condition));
                 condition.is_some_and(|it| {

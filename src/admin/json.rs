@@ -6,8 +6,8 @@ use super::service::{Keys, Side};
 use super::standing::state_letters;
 use super::status::Known;
 use super::survey::{Replies, answered, silent};
-use gtstore_protocol::client::{Entry, ErasedNode, Receipt};
-use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings, Slot, Table, hash_slot};
+use gtstore_protocol::client::{Entry, ErasedNode, KeyspaceInfo, Receipt, keyspaces::KeyspaceDetails};
+use gtstore_protocol::ring::{Slot, Table, hash_slot};
 use gtstore_protocol::text::{context_hex, json_bytes, utc};
 use gtstore_protocol::types::{KeyspaceId, NodeId};
 use gtstore_protocol::version::Context;
@@ -254,8 +254,8 @@ pub fn share(part: u64, all: u64) -> f64 {
     if all == 0 { 0.0 } else { part as f64 * 100.0 / all as f64 }
 }
 
-/// The owners of a key in a keyspace with `n` replicas.
-pub fn json_owners(table: &Table, n: u8, key: &[u8]) -> Map<String, Value> {
+/// The owners of a key.
+pub fn json_owners(table: &Table, keyspace: KeyspaceId, key: &[u8]) -> Map<String, Value> {
     let sector = table.sector_of(key);
     let addr = |node: NodeId| table.members.get(&node).map_or("?", |member| member.addr.as_str()).to_owned();
     let owner = |slot: &Slot| -> Value {
@@ -272,22 +272,27 @@ pub fn json_owners(table: &Table, n: u8, key: &[u8]) -> Map<String, Value> {
         ("hash_slot", hash_slot(key).into()),
         ("sector", sector.0.into()),
         ("epoch", table.epoch.0.into()),
-        ("owners", table.slots(sector, n).iter().map(owner).collect()),
+        (
+            "owners",
+            table
+                .slots_of((keyspace, sector))
+                .iter()
+                .take(table.copies_of(keyspace).now.into())
+                .map(owner)
+                .collect(),
+        ),
     ]));
     line
 }
 
-/// A keyspace with its settings, the N that it is changing to, and its limits.
-pub fn json_keyspace(
-    id: u16,
-    name: &str,
-    (settings, next_n): (&KeyspaceSettings, Option<u8>),
-    limits: KeyspaceLimits,
-) -> Map<String, Value> {
-    let is_strong = KeyspaceId(id).is_strong();
+/// A keyspace with its settings, limits and placement, and what it is changing to.
+pub fn json_keyspace(keyspace: &KeyspaceInfo, details: KeyspaceDetails) -> Map<String, Value> {
+    let KeyspaceInfo { id, name, settings, .. } = keyspace;
+    let KeyspaceDetails { limits, placement, next_n, next_placement } = details;
+    let is_strong = id.is_strong();
     object([
-        ("id", id.into()),
-        ("name", name.into()),
+        ("id", id.0.into()),
+        ("name", name.as_str().into()),
         ("n", settings.n.into()),
         ("r", settings.r.into()),
         ("w", settings.w.into()),
@@ -298,6 +303,8 @@ pub fn json_keyspace(
         ("when_full", limits.when_full.to_string().into()),
         ("max_value_bytes", is_strong.then_some(limits.value_bytes_max).into()),
         ("next_n", next_n.into()),
+        ("placement", placement.to_string().into()),
+        ("next_placement", next_placement.map(|next| next.to_string()).into()),
     ])
 }
 

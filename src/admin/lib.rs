@@ -11,6 +11,7 @@
 //! | `survey`, `rounds` | which nodes are asked what, and how replies are read; the order of a health survey |
 //! | `sides`, `service` | the sides of a partition, and the keys that each refuses |
 //! | `diagnosis`, `finding`, `checkup` | problems with their text and advice; their common form; the health report |
+//! | `refused` | the Redis commands that limits have refused, in that report |
 //! | `outlook` | the verdict in a sentence, the nodes' states and who hears whom, for HTTP |
 //! | `access` | users, tokens and the records of certificates |
 //! | `certificates` | the problems of certificates |
@@ -41,6 +42,7 @@ pub mod plan;
 pub mod procedure;
 pub mod ranges;
 pub mod readiness;
+mod refused;
 pub mod repair;
 pub mod rights;
 pub mod rounds;

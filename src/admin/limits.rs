@@ -26,3 +26,9 @@ pub const SLOW_SHOWN: usize = 100;
 
 /// About how many slow requests all nodes together send for one report, so that a large cluster sends no more.
 pub(crate) const SLOW_GATHERED: usize = 1000;
+
+/// The share of its available disk space, in percent, from which a node's log makes `health` advise spreading a
+/// keyspace. That leaves time to do so before the node refuses puts.
+pub(crate) const CROWDED_DISK_PERCENT: u64 = 70;
+/// The least share of a node's data, in percent, for which spreading a keyspace is advised. A smaller one frees little.
+pub(crate) const CROWDING_SHARE_PERCENT: u64 = 25;

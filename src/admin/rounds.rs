@@ -8,15 +8,16 @@ use super::certificates::{find_shut_out, refused_by_us};
 use super::survey::{
     self, Dial, MANAGER, Prepared, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster, Survey, answered,
 };
+use crate::diagnosis::spreadable;
 use crate::limits::PREPARED_OVERDUE_MS;
 use crate::procedure::Step;
 use gtstore_access::admin::Report;
 use gtstore_protocol::client::Outcome;
 use gtstore_protocol::ring::{Level, Table};
-use gtstore_protocol::types::NodeId;
+use gtstore_protocol::types::{NodeId, SectorId};
 use gtstore_protocol::wire::client::{ClusterStatus, ProcessFigures, TransactionCall, TransactionReply, v1};
 use gtstore_protocol::wire::group::GroupView;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The manager's replies to [`survey::status`] and [`survey::security`]. A field is `None` if its question was not
 /// asked.
@@ -55,10 +56,26 @@ pub fn begin(status: ClusterStatus, table: Option<Table>, listing: Listing) -> S
 fn ask_present(present: Roster, survey: Survey, listing: Listing) -> Step<Survey> {
     ask(present, survey::hints, move |present, hints| {
         ask(present, survey::self_report, move |present, reports| {
-            ask(present, survey::security, move |_, security_statuses| {
-                ask_manager(Survey { hints: successes(hints), reports, security_statuses, ..survey }, listing)
+            ask(present, survey::security, move |present, security_statuses| {
+                ask_storage(
+                    present,
+                    Survey { hints: successes(hints), reports, security_statuses, ..survey },
+                    listing,
+                )
             })
         })
+    })
+}
+
+fn ask_storage(present: Roster, survey: Survey, listing: Listing) -> Step<Survey> {
+    let homes =
+        survey.table.iter().flat_map(|table| spreadable(table).map(move |id| (table, (id, SectorId(0)))));
+    let owners: BTreeSet<NodeId> = homes.flat_map(|(table, shard)| table.holders_of(shard)).collect();
+    if owners.is_empty() {
+        return ask_manager(survey, listing);
+    }
+    ask(present.only(|node| owners.contains(&node)), survey::storage_use, move |_, storage| {
+        ask_manager(Survey { storage, ..survey }, listing)
     })
 }
 

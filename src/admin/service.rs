@@ -1,7 +1,9 @@
-//! Works out which keys each side of a cluster refuses: the effect of its troubles, whatever their causes are.
+//! Works out which keys are unavailable on each side of a network partition, whatever the cause. A cluster without a
+//! partition has one side.
 //!
-//! A side serves a shard if one of its owners there can coordinate: that owner hears a majority that votes, or in an
-//! eventual keyspace a quorum of owners and fallbacks.
+//! A side serves a shard if one of the shard's owners on that side can coordinate requests. In a strong keyspace, that
+//! owner must reach a majority of voting owners. In an eventual keyspace, it must reach a quorum of owners and
+//! fallbacks.
 
 use super::sides::Hearing;
 use super::survey::{Survey, answered};
@@ -91,7 +93,8 @@ impl<'a> Judge<'a> {
                 self.conditions.values().flat_map(|condition| [&condition.learning, &condition.withheld]);
             let named_in: Vec<bool> = sets.map(|shards| shards.keyspaces.contains(&id)).collect();
             let next = self.table.resize.next.get(&id).map(|next| (next.n, next.r, next.w));
-            let class = classes.entry((id.is_strong(), n, r, w, next, durability as u8, named_in));
+            let homes = (self.table.homes.now.get(&id), self.table.homes.next.get(&id));
+            let class = classes.entry((id.is_strong(), n, r, w, next, homes, durability as u8, named_in));
             class.or_insert(Class { id, settings, names: Vec::new() }).names.push(&keyspace.name);
         }
         classes.into_values().collect()
@@ -126,28 +129,25 @@ impl<'a> Judge<'a> {
     fn serves(&self, side: &BTreeSet<NodeId>, class: &Class<'_>, sector: SectorId, request: Request) -> bool {
         let (shard, settings) = ((class.id, sector), class.settings);
         let next = self.table.resize.next.get(&class.id).copied().unwrap_or(settings);
-        let slots = self.table.slots(sector, settings.n.max(next.n));
+        let slots = &*self.table.slots_of(shard);
         let is_fit = |node| {
             side.contains(&node)
                 && !self.conditions.get(&node).is_some_and(|condition| condition.withheld.contains(shard))
                 && (request != Request::Put || self.stores(node, settings.durability))
         };
-        self.table.sector(sector).holders(settings.n.into()).filter(|&holder| is_fit(holder)).any(
-            |coordinator| {
-                let counts = |node| is_fit(node) && self.hearing.hears(coordinator, node);
-                let owners = |slots: &[Slot]| slots.iter().filter(|slot| slot.nodes().all(counts)).count();
-                if class.id.is_strong() {
-                    return self.has_majority(shard, slots, owners(slots), counts);
-                }
-                let fallbacks =
-                    || self.table.fallbacks(sector).into_iter().filter(|&node| counts(node)).count();
-                [settings, next].into_iter().all(|KeyspaceSettings { n, r, w, .. }| {
-                    let needed = usize::from(if request == Request::Put { w } else { r.max(w) });
-                    let owners = owners(self.table.slots(sector, n));
-                    owners >= needed || (request != Request::Strict && owners + fallbacks() >= needed)
-                })
-            },
-        )
+        self.table.holders_of(shard).filter(|&holder| is_fit(holder)).any(|coordinator| {
+            let counts = |node| is_fit(node) && self.hearing.hears(coordinator, node);
+            let owners = |slots: &[Slot]| slots.iter().filter(|slot| slot.nodes().all(counts)).count();
+            if class.id.is_strong() {
+                return self.has_majority(shard, slots, owners(slots), counts);
+            }
+            let fallbacks = || self.table.fallbacks(sector).into_iter().filter(|&node| counts(node)).count();
+            [settings, next].into_iter().all(|KeyspaceSettings { n, r, w, .. }| {
+                let needed = usize::from(if request == Request::Put { w } else { r.max(w) });
+                let owners = owners(self.table.slots(sector, n));
+                owners >= needed || (request != Request::Strict && owners + fallbacks() >= needed)
+            })
+        })
     }
 
     /// Whether the nodes that `counts` accepts form a Paxos majority for a strong shard. `owners` is the number of the

@@ -311,6 +311,8 @@ pub struct Survey {
     pub hints: BTreeMap<NodeId, Vec<HintStatus>>,
     /// Each node's report on itself.
     pub reports: Replies<SelfReport>,
+    /// What the nodes store. Only the owners of keyspaces that could be spread are asked.
+    pub storage: Replies<StorageUse>,
     /// The manager's view, or why it did not reply; `None` if there was no manager to ask.
     pub manager: Option<Result<ClusterStatus, String>>,
     /// The group of managers; empty if no manager has reported it.
@@ -328,6 +330,13 @@ pub struct Survey {
 }
 
 impl Survey {
+    /// Removes the keys of the Redis commands that limits have refused.
+    pub fn forget_refused_keys(&mut self) {
+        let refusals =
+            self.reports.values_mut().flatten().flat_map(|it| it.redis_refusals.iter_mut().flatten());
+        refusals.for_each(|refusal| refusal.name.key = Key::new());
+    }
+
     /// The later member that answers at a node's address. A process that has not joined yet has the id 0, and may be
     /// the node itself. An earlier member is a predecessor whose directory has returned.
     pub(super) fn successor(&self, node: NodeId) -> Option<NodeId> {

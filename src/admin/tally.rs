@@ -58,7 +58,7 @@ impl Tally {
     ) {
         let mut there = BTreeSet::new();
         for (id, sector) in (0..).map(SectorId).zip(&table.sectors) {
-            there.extend(table.resize_streams(id).into_keys().map(|pair| (pair, id)));
+            there.extend(table.redistribution_streams(id).into_keys().map(|pair| (pair, id)));
             for &slot in &sector.slots {
                 if let Slot::Moving { new, .. } = slot {
                     there.extend(table.sources(id, slot).into_iter().map(|from| ((from, new), id)));
@@ -84,7 +84,8 @@ impl Tally {
             let bytes = copy.bytes + copy.keys_total.saturating_sub(copy.keys) * bytes_per_key;
             *copy = Copy { keys: copy.keys_total, bytes, done: true, is_gone: true, ..*copy };
             let ((_, to), sector) = *id;
-            table.sector(sector).slots.iter().any(|slot| slot.holder() == to)
+            let mut homes = table.homes.now.values().copied().chain([sector]);
+            homes.any(|home| table.sector(home).holders(usize::MAX).any(|holder| holder == to))
         });
         for id in there {
             self.copies.entry(id).or_default().is_gone = false;

@@ -20,7 +20,7 @@ use gtstore_protocol::limits::backup::{BACKUPS_MAX, HOLD_MS_MAX};
 use gtstore_protocol::limits::{KEYSPACES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::quorum::Majority;
-use gtstore_protocol::ring::{Copies, Level, Slot, Table};
+use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::types::{Instant, KeyspaceId, NodeId, SectorId, Shard, WallMs};
 use gtstore_protocol::wire::backup::{BackupRefusal, BackupReply, BackupRequest, CutId, ShardCopy};
 use gtstore_protocol::wire::codec::{DecodeError, Reader, Writer};
@@ -240,10 +240,9 @@ impl Cut {
 
     /// What the snapshot lacks, given the nodes that are `present`: those that answered the greeting.
     fn shortfall(&self, present: &[NodeId]) -> Shortfall {
-        let is_avoidable = self.doubtful.iter().any(|&(keyspace, sector)| {
-            let n = self.table.copies_of(keyspace);
-            let slots = self.table.slots(sector, n.stored());
-            let majority = Majority::joint(slots, n, |node| self.table.is_lost(node), Planted::NONE);
+        let is_avoidable = self.doubtful.iter().any(|&shard| {
+            let (n, slots) = (self.table.copies_of(shard.0), self.table.slots_of(shard));
+            let majority = Majority::joint(&slots, n, |node| self.table.is_lost(node), Planted::NONE);
             majority.decides(majority.select(|node| present.contains(&node)), 0)
         });
         Shortfall { doubtful: self.doubtful.len(), is_avoidable }
@@ -269,10 +268,10 @@ impl Cut {
         for (&id, keyspace) in self.table.keyspaces.iter().filter(|(id, _)| id.is_strong()) {
             for sector in (0..=u16::MAX).map(SectorId).take(self.table.sectors.len()) {
                 let copies = copies.remove(&(id, sector)).unwrap_or_default();
-                let agreed = agree(&self.table, (sector, self.table.copies_of(id)), &copies, planted);
+                let agreed = agree(&self.table, (id, sector), &copies, planted);
                 if agreed.is_none() {
                     if self.unread.keyspaces.insert(id) {
-                        log::info!("{}", disagreement(&self.table, (sector, &keyspace.name), &copies));
+                        log::info!("{}", disagreement(&self.table, ((id, sector), &keyspace.name), &copies));
                     }
                     self.unread.nodes.extend(self.silent.keys());
                     self.doubtful.insert((id, sector));
@@ -286,17 +285,13 @@ impl Cut {
 }
 
 /// Finds the hash root that a majority of a shard's owners has under the table's configuration, and the nodes with it.
-fn agree(
-    table: &Table,
-    (sector, n): (SectorId, Copies),
-    copies: &[(NodeId, ShardCopy)],
-    planted: Planted,
-) -> Option<Pinned> {
-    let (slots, is_lax) = (table.slots(sector, n.stored()), planted.is(Mutant::CutAfterHandover));
+fn agree(table: &Table, shard: Shard, copies: &[(NodeId, ShardCopy)], planted: Planted) -> Option<Pinned> {
+    let (slots, is_lax) = (table.slots_of(shard), planted.is(Mutant::CutAfterHandover));
     let mut copies = copies.to_vec();
-    copies.retain(|(_, copy)| copy.place.conf_epoch == table.sector(sector).conf_epoch || is_lax);
-    let majority = Majority::joint(slots, n, |node| table.is_lost(node), Planted::NONE);
-    let is_holder = |node| table.slots(sector, n.now).iter().map(Slot::holder).any(|holder| holder == node);
+    copies.retain(|(_, copy)| copy.place.conf_epoch == table.home_sector(shard).conf_epoch || is_lax);
+    let majority =
+        Majority::joint(&slots, table.copies_of(shard.0), |node| table.is_lost(node), Planted::NONE);
+    let is_holder = |node| table.holders_of(shard).any(|holder| holder == node);
     // A node that is still receiving its copy has no root to compare. Its reply only confirms that the owners are
     // unchanged.
     let vouches = |node| !is_holder(node) && (is_lax || copies.iter().any(|copy| copy.0 == node));
@@ -318,11 +313,11 @@ fn any_copy(copies: &[(NodeId, ShardCopy)]) -> Option<Pinned> {
 
 fn disagreement(
     table: &Table,
-    (sector, keyspace): (SectorId, &str),
+    (shard @ (_, sector), keyspace): (Shard, &str),
     copies: &[(NodeId, ShardCopy)],
 ) -> String {
     let describe = |(node, copy): &(NodeId, ShardCopy)| match copy.root {
-        _ if copy.place.conf_epoch != table.sector(sector).conf_epoch => {
+        _ if copy.place.conf_epoch != table.home_sector(shard).conf_epoch => {
             format!("node {node} knows other owners")
         }
         Some(root) => format!("node {node} has the hash {root:016x}"),
@@ -356,6 +351,7 @@ fn to_each(nodes: &[NodeId], request: &BackupRequest) -> Vec<(NodeId, BackupRequ
 #[cfg(test)]
 mod tests {
     use super::*;
+    use gtstore_protocol::ring::Slot;
     use gtstore_protocol::types::{ClusterId, Epoch};
     use gtstore_protocol::wire::peer::Place;
 
@@ -371,7 +367,7 @@ mod tests {
             (NodeId(node), ShardCopy { place, root: Some(root) })
         };
         let pinned =
-            agree(&table, (sector, Copies::steady(3)), &Vec::from_iter(replies.iter().map(copy)), planted)?;
+            agree(&table, (KeyspaceId(0), sector), &Vec::from_iter(replies.iter().map(copy)), planted)?;
         Some(pinned.sources.iter().map(|node| node.0).collect())
     }
 

@@ -105,6 +105,7 @@ mod tests {
                 prepared: Vec::new(),
                 logins: (!gaps.users).then(Default::default),
                 limits: None,
+                together: None,
             };
             let gaps = Some(gaps).filter(|gaps| *gaps != Gaps::default());
             Listed { number, head, tail: Some(Tail { gaps, ..Tail::default() }) }

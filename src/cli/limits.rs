@@ -30,13 +30,14 @@ pub(crate) const KEYS_SORTED_MAX: usize = 100_000;
 /// Timeout in milliseconds of a request that is only a convenience, such as fetching the keyspaces for Tab. It is short
 /// because the user is waiting.
 pub(crate) const HINT_TIMEOUT_MS: u32 = 500;
-/// Longest line of an imported file, in bytes: the largest key and value, with every byte escaped to six in JSON,
-/// and some slack. No more of a line is held in memory.
+/// Longest line of an imported table or command file, in bytes: the largest key and value of an eventual keyspace,
+/// with every byte escaped to six, and some slack. No more of a line is held in memory.
 pub(crate) const IMPORT_LINE_BYTES_MAX: usize = 8 << 20;
 const _: () = assert!(IMPORT_LINE_BYTES_MAX >= (KEY_BYTES_MAX + VALUE_BYTES_MAX) * 6 + 1024);
-/// How many bytes of an oversized JSON record an import skips to find the next record. An export may hold the largest
-/// string that a Redis client can write in one record, and its other keys must still be imported.
-pub(crate) const IMPORT_SKIPPED_BYTES_MAX: usize = 6 * LARGE_VALUE_BYTES_MAX;
+/// Longest imported JSON record or command in RESP, in bytes. It has room for the largest string that a Redis client
+/// can write, with every byte escaped to six.
+pub(crate) const IMPORT_RECORD_BYTES_MAX: usize = 100 << 20;
+const _: () = assert!(IMPORT_RECORD_BYTES_MAX >= (KEY_BYTES_MAX + LARGE_VALUE_BYTES_MAX) * 6 + 1024);
 /// Bytes at the start of an imported file that decide its format.
 pub(crate) const IMPORT_HEAD_BYTES: usize = 1 << 20;
 /// How long an import waits for a pipe to fill `IMPORT_HEAD_BYTES`, in milliseconds. A slow writer's first records are
@@ -57,9 +58,6 @@ pub(crate) const IMPORT_KEYS_REMEMBERED_MAX: usize = 400_000;
 pub(crate) const IMPORT_ZSTD_WINDOW_BYTES_MAX: u64 = 128 << 20;
 /// Most elements of a collection in one imported JSON record. Each takes far more memory than its three bytes of text.
 pub(crate) const IMPORT_ELEMENTS_MAX: usize = 100_000;
-/// Largest listpack or ziplist of an imported snapshot in bytes. Each is held in memory whole. Redis normally keeps
-/// them to a few KiB.
-pub(crate) const IMPORT_PACKED_BYTES_MAX: usize = 64 << 20;
 /// Most elements of a collection that an import or export moves at once. One command can still change this many
 /// elements scattered over a large sorted set.
 pub(crate) const SLICE_ELEMENTS_MAX: usize = 1000;
@@ -75,6 +73,40 @@ pub(crate) const SLICE_COMMAND_BYTES: usize = 192;
 pub(crate) const IMPORT_QUEUE_BYTES: usize = 512 << 10;
 /// Writes that an import keeps in flight. Each waits for a disk sync, so the import stores at most this many per sync.
 pub(crate) const IMPORT_IN_FLIGHT: usize = 2048;
+
+/// How long an import waits for a running Redis to accept a connection, and for each step of a TLS handshake.
+pub(crate) const SOURCE_DIAL_WITHIN: std::time::Duration = std::time::Duration::from_secs(5);
+/// How long that source may be silent before its connection counts as broken. It is Redis' own `repl-timeout`, and a
+/// master pings every ten seconds.
+pub(crate) const SOURCE_SILENCE_MAX: std::time::Duration = std::time::Duration::from_secs(60);
+/// The pause between two attempts to reach a source. Its backlog may hold only a few seconds of writes.
+pub(crate) const SOURCE_RETRY_AFTER: std::time::Duration = std::time::Duration::from_millis(200);
+/// How often a source is told how far its changes are applied. Its clients' WAIT takes up to this much longer.
+pub(crate) const SOURCE_ACK_EVERY: std::time::Duration = std::time::Duration::from_millis(200);
+/// How often a source is asked for its offset. The lag is overstated by up to this.
+pub(crate) const SOURCE_SAMPLE_EVERY: std::time::Duration = std::time::Duration::from_millis(100);
+/// The lag below which a copy is announced to be in step.
+pub(crate) const SOURCE_IN_STEP_LAG: std::time::Duration = std::time::Duration::from_secs(1);
+/// How long a source must have had no write before its writers count as stopped. They pause for this long, too.
+pub(crate) const SOURCE_QUIET: std::time::Duration = std::time::Duration::from_millis(500);
+/// Longest line of a source's reply in bytes. Its errors are far shorter.
+pub(crate) const SOURCE_LINE_BYTES_MAX: u64 = 64 << 10;
+/// Most items in all arrays of one reply or command from a source.
+pub(crate) const SOURCE_REPLY_ITEMS_MAX: u64 = 1 << 24;
+/// Longest bulk string from a source in bytes, which is held in memory. It may be the DUMP of a whole collection.
+pub(crate) const SOURCE_BULK_BYTES_MAX: i64 = 4 << 30;
+/// How often an import asks for one snapshot, and how often it begins anew. Each snapshot makes the source fork.
+pub(crate) const SNAPSHOT_ATTEMPTS_MAX: u32 = 5;
+/// Most keys that are fetched from a source in one transaction, during which it serves nobody else.
+pub(crate) const FETCHED_KEYS_MAX: usize = 128;
+/// An import of a running Redis sends fewer batches at once if each takes longer than this, which is a quarter of a
+/// request's time.
+pub(crate) const MOVE_BATCH_WAIT: std::time::Duration = std::time::Duration::from_millis(500);
+/// The fewest batches that it keeps in flight.
+pub(crate) const MOVE_IN_FLIGHT_MIN: usize = 32;
+/// The bits in which an import remembers the keys that have had a TTL. They take 16 MiB. With ten million such keys,
+/// one in fourteen of the others is probed without need.
+pub(crate) const EXPIRING_KEYS_BITS: usize = 1 << 27;
 
 /// The most files in a chain of one full backup and its incremental ones. Each is open and has a block in memory while
 /// the chain is read.

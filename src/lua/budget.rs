@@ -72,6 +72,11 @@ impl Budget {
         if spent / CLOCK_STEPS == before / CLOCK_STEPS { Ok(()) } else { self.check_clock() }
     }
 
+    /// Raises the limit of the current run, and with it the time that the clock grants.
+    pub fn grant(&self, steps: usize) {
+        self.0.steps_max.set(self.0.steps_max.get().saturating_add(steps));
+    }
+
     /// The work that the current or last script has done, in steps of about a nanosecond. It never exceeds the script's
     /// limit.
     pub fn spent(&self) -> usize {

@@ -51,8 +51,9 @@ pub(crate) const REDIS_INLINE_BYTES_MAX: usize = 64 << 10;
 /// The most memory for the requests of all Redis clients together. Above it, a client that already holds much of that
 /// memory is disconnected when it takes more.
 pub(crate) const REDIS_HELD_BYTES_MAX: usize = 256 << 20;
-/// At twice that cap, a client is disconnected once this many bytes of its requests wait. Thousands of clients could
-/// otherwise take the memory of a small node between them.
+/// Once the requests of all Redis clients take twice `REDIS_HELD_BYTES_MAX`, even a client with just over this many
+/// unparsed bytes is disconnected when it sends more. Otherwise thousands of clients together could exhaust the memory
+/// of a small node.
 pub(crate) const REDIS_SPARED_BYTES: usize = 4 << 10;
 /// Commands that a new Redis connection may have in flight.
 pub const REDIS_WINDOW_KEYS_INITIAL: usize = 16;
@@ -103,6 +104,25 @@ pub(crate) const REDIS_WAITED_KEYS_MAX: usize = 1024;
 /// How long a slot map must be unchanged before a cluster client gets MOVED, in milliseconds, so that nodes do not
 /// redirect it back and forth. A connection that may not be a cluster client's gets MOVED for only this long.
 pub const REDIS_MAP_MS: u64 = 1000;
+/// A stall of this node, in microseconds, after which a Redis client may have given up and gone to another node.
+pub(crate) const REDIS_STALL_US: u64 = 1_000_000;
+/// How long requests that may have waited through a stall are held, in milliseconds. If their client has hung up, the
+/// end of its input is read in the next turn.
+pub const REDIS_STALE_WAIT_MS: u64 = 5;
+/// The pause between two looks for a new master while a client listens for `+switch-master`, in milliseconds.
+pub const SENTINEL_LOOK_MS: u64 = 100;
+/// How long a new master must last before it is published, in milliseconds. After a failure, a node may name several
+/// others in quick succession.
+pub const SENTINEL_SETTLED_MS: u64 = 500;
+/// How long a node goes on looking for a new master after a client has asked for one, in milliseconds. Clients ask
+/// first and subscribe afterwards, and must not miss a change in between.
+pub const SENTINEL_ASKED_MS: u64 = 1000;
+/// How long a node that names no master refuses a connection's commands before it closes it, in milliseconds.
+pub const SENTINEL_REFUSED_MS: u64 = 1000;
+/// Most other sentinels that a client is told of. Some clients connect to all of them.
+pub(crate) const SENTINELS_LISTED_MAX: usize = 8;
+/// Most subscriptions of one connection to the sentinel's port. Its patterns are all matched in one turn.
+pub(crate) const SENTINEL_SUBSCRIPTIONS_MAX: usize = 64;
 /// Most subscriptions of one Redis connection. They all end in one turn.
 pub(crate) const REDIS_SUBSCRIPTIONS_MAX: usize = 1 << 18;
 /// The approximate memory of one subscription in bytes, not counting its name.
@@ -127,6 +147,33 @@ pub(crate) const REDIS_DELIVERY_STEPS_PER_VISIT: usize = 64;
 pub(crate) const REDIS_MATCH_STEPS_MAX: usize = 1 << 16;
 /// How long other nodes may go on sending messages that have lost their last subscriber here, in milliseconds.
 pub(crate) const REDIS_FILTER_CLEARED_MS: u64 = 1000;
+/// The most memory for the keys that Redis clients track at one node. Above it, the oldest keys are invalidated.
+pub(crate) const REDIS_TRACKED_BYTES_MAX: usize = 128 << 20;
+/// The approximate memory of one tracked key in bytes, not counting its name and its readers.
+pub(crate) const REDIS_TRACKED_KEY_BYTES: usize = 320;
+/// Most prefixes that one Redis connection tracks. Each changed key is compared with all of them.
+pub(crate) const REDIS_TRACKING_PREFIXES_MAX: usize = 64;
+/// How long a node may hold a poll for tracking while nothing changes, in milliseconds. A quiet node then seems silent
+/// for up to twice as long.
+pub(crate) const REDIS_TRACKING_POLL_MS: u32 = 500;
+/// How long a node may leave the polls for tracking unanswered before it counts as silent, in milliseconds. This bounds
+/// how long a node that is cut off leaves its clients' caches stale.
+pub const REDIS_TRACKING_SILENCE_MS: u64 = 3000;
+/// How long the first tracked read of a database waits for nodes without which it could be tracked, in milliseconds.
+pub(crate) const REDIS_TRACKING_START_MS: u64 = 250;
+/// The interval at which a command that waits for the first polls of tracking looks again, in milliseconds.
+pub(crate) const REDIS_TRACKING_LOOK_MS: u64 = 1;
+/// How long a database is still polled after its last tracking client has left, in milliseconds. Clients that
+/// reconnect then need not wait.
+pub(crate) const REDIS_TRACKING_IDLE_MS: u64 = 60_000;
+/// A database is not polled for tracking while this many of its changed keys have not been looked at.
+pub(crate) const REDIS_TRACKING_NAMES_MAX: usize = 4096;
+/// The most changed keys and invalidations that tracking handles in one turn of the event loop: a few milliseconds.
+pub(crate) const REDIS_TRACKING_STEPS_PER_TURN: usize = 8192;
+/// The most tracked keys whose expiry is being asked for at once.
+pub(crate) const REDIS_TRACKING_ASKS_MAX: usize = 1024;
+/// A tracked key is invalidated if its expiry is still unknown after this many milliseconds.
+pub(crate) const REDIS_TRACKING_EXPIRY_WAIT_MS: u64 = 1000;
 /// Longest name of a Redis client or of its library, in bytes.
 pub(crate) const REDIS_NAME_BYTES_MAX: usize = 256;
 /// Most entries that the slow log can be set to keep.
@@ -168,6 +215,16 @@ pub(crate) const REDIS_GATHERED_BYTES_MAX: usize = 256 << 20;
 pub(crate) const REDIS_FAN_OUT_MAX: usize = 1000;
 /// Pages that one SCAN fetches before it answers with fewer keys than were asked for.
 pub(crate) const SCAN_PAGES_MAX: usize = 8;
+/// How long `health` shows a Redis command that a limit has refused, in milliseconds. Its alert lasts as long.
+pub(crate) const REDIS_REFUSALS_KEPT_MS: u64 = 15 * 60 * 1000;
+/// How long a script may wait for listings of keys, in milliseconds, beside the time that it has for its attempts.
+pub(crate) const REDIS_SCRIPT_LISTING_MS: u64 = 30_000;
+/// A script that has listed keys and uses more than this many runs at their leader, if they have one. Fetching them
+/// would take longer.
+pub(crate) const REDIS_LISTED_KEYS_AT_PORT: usize = 500;
+/// How often such a script is sent to the leader. A scan of a billion keys needs eleven listings, but a script that
+/// chooses its listings by the time would never be done.
+pub(crate) const REDIS_LISTED_RUNS_MAX: usize = 32;
 
 /// The most erasures that an HTTP gateway runs or remembers. At the cap, the oldest finished one is forgotten.
 pub(crate) const HTTP_ERASURES_MAX: usize = 64;
@@ -191,7 +248,8 @@ pub(crate) const TICKET_SHARE_MS: u64 = 5000;
 /// How long a request waits while the other servers are asked for its ticket, in milliseconds. That outlasts the
 /// timeouts for a silent manager and a silent node.
 pub(crate) const TICKET_SEARCH_MS: u64 = 4000;
-/// Most such searches that begin within [`TICKET_SEARCH_MS`]. Anybody can cause one without a login.
+/// The most searches for an unknown ticket at the other servers that may begin within [`TICKET_SEARCH_MS`]. Anybody can
+/// cause one without a login.
 pub(crate) const TICKET_SEARCHES_MAX: usize = 32;
 /// Most new passwords that wait for their hash. Logins wait behind them.
 pub(crate) const NEW_PASSWORDS_MAX: usize = 4;
@@ -254,6 +312,6 @@ pub(crate) const WATCH_RECENT_KEYS: usize = 8192;
 /// How long a watch pauses before it retries a failed request, in milliseconds. It is also the interval between checks
 /// of which nodes are reachable.
 pub(crate) const WATCH_PAUSE_MS: u64 = 100;
-/// The least time for which a watch lets a node hold a poll, in milliseconds. It bounds the cost of a quiet watch whose
-/// client hardly waits.
+/// The least time, in milliseconds, for which a watch lets a node delay the answer to a poll while nothing changes.
+/// Without it, a client with a very short timeout would make an idle watch poll all the time.
 pub(crate) const WATCH_POLL_WAIT_MS_MIN: u32 = 250;

@@ -174,7 +174,8 @@ impl Attempts {
             return Ok(until);
         }
         Err(match reason {
-            // The key stores a `Held` refusal as this write's result, so no attempt at the write has been applied.
+            // `Held` (a prepared transaction holds the key) is stored with the key as this write's result. It therefore
+            // proves that no earlier attempt was applied either.
             Rejection::Held => reason,
             _ if self.may_be_applied => Rejection::Unconfirmed,
             Rejection::Unconfirmed => Rejection::NoQuorum,

@@ -407,6 +407,12 @@ mutants! {
     NewQuorumAlone,
     /// When a keyspace's number of copies is reduced, the owners that drop out send nothing to those that stay.
     ShrinkWithoutMerge,
+    /// While a keyspace's placement changes, its old owners decide without the new ones.
+    RelocateByOldOwners,
+    /// A change of a keyspace's placement ends although nothing has been streamed.
+    RelocateWithoutStream,
+    /// When a sector moves, the keyspaces whose home it is are streamed only as far as their keys lie in that sector.
+    MoveHomeAlone,
     /// A request in flight keeps its quorum when the number of copies changes.
     KeepQuorumOverResize,
     /// A change of the number of copies ends without the owners that are away.
@@ -661,6 +667,14 @@ mutants! {
     ResumePastRemoval,
     /// A watch starts at a new node's latest change, and so misses the earlier ones.
     NewNodeFromEnd,
+    /// An invalidation that overtakes the reply to a Redis client's read is not sent again behind that reply.
+    InvalidateBeforeReply,
+    /// A key that a Redis client tracks is not invalidated when it or one of its fields expires.
+    TrackWithoutExpiry,
+    /// Redis clients keep their caches when a flush replaces their database's keyspace.
+    TrackPastFlush,
+    /// A node that hears too few others keeps the connections of Redis clients that track keys.
+    TrackWhenCutOff,
     /// A leader accepts a write from a mirror (the process that keeps a standby copy) after the write's deadline.
     MirrorPastLease,
     /// The coordinator of an eventual key accepts a mirror's write after its deadline.

@@ -4,7 +4,9 @@
 
 mod channels;
 mod damage;
+mod sentinel;
 mod stage;
+mod tracking;
 
 use gtstore_ports::limits::{
     REDIS_CORK_MS, REDIS_LOOK_DELAY_MS, REDIS_MAP_MS, REDIS_POLL_MS, REDIS_TRICKLE_STREAK,

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use gtstore_node::Isolation;
 use gtstore_ports::redis::run::{Done, Job, JobId, Outcome, Replies};
-use gtstore_ports::redis::session::{ConnAction, Host, Options, Order, Sessions};
+use gtstore_ports::redis::session::{ConnAction, Host, Options, Order, SentinelOptions, Sessions};
 use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{
@@ -15,8 +15,8 @@ use gtstore_protocol::types::{
     ClusterId, ConnId, DiskUuid, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Shard, WallMs,
 };
 use gtstore_protocol::wire::client::Action;
-use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, Origin};
-use gtstore_protocol::wire::peer::WaitNote;
+use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, LocalRequest, Origin};
+use gtstore_protocol::wire::peer::{Names, WaitNote};
 use gtstore_values::batch::{Held, Setting};
 use gtstore_values::call::Call;
 use gtstore_values::commands::{Stored, View};
@@ -29,9 +29,11 @@ pub const ONE: ConnId = ConnId(1);
 pub const TWO: ConnId = ConnId(2);
 const VALUE_BYTES: usize = VALUE_BYTES_MAX / 256;
 const BOUND: &str = "192.0.2.1:7379";
+const SENTINEL: &str = "192.0.2.1:26379";
 
 /// Node 1 of three, which lead a sector each and one more. Node 3 is on another machine, with its port on loopback.
-struct Nodes(Table, Option<Isolation>);
+/// The last field says whether node 1 reaches a majority.
+struct Nodes(Table, Option<Isolation>, bool);
 
 impl Nodes {
     fn new() -> Self {
@@ -45,7 +47,7 @@ impl Nodes {
         for (sector, id) in table.sectors.iter_mut().zip([1, 3, 2, 1]) {
             sector.slots = vec![Slot::Settled(NodeId(id))];
         }
-        Self(table, None)
+        Self(table, None, true)
     }
 }
 
@@ -61,6 +63,12 @@ impl Host for Nodes {
     }
     fn leader(&self, shard: Shard) -> Option<NodeId> {
         self.0.sector(shard.1).holders(1).next()
+    }
+    fn serving_leader(&self, shard: Shard) -> Option<NodeId> {
+        self.leader(shard).filter(|_| self.2)
+    }
+    fn link_to(&self, _: NodeId) -> Option<u32> {
+        Some(0)
     }
     fn redis_addr(&self, peer: NodeId) -> Option<&str> {
         Some(if peer == NodeId(2) { "[2001:db8::2]:7379" } else { "127.0.0.1:7379" })
@@ -114,15 +122,22 @@ impl Stage {
     }
 
     pub fn with(order: Order) -> Self {
+        Self::with_options(|options| options.order = order)
+    }
+
+    pub fn with_options(change: impl FnOnce(&mut Options)) -> Self {
         let (bound, now) = (BOUND.parse().unwrap(), Now { mono: Instant(1), wall: WallMs(1 << 40) });
-        let options = Options {
+        let mut options = Options {
             bound,
             addr: "a:7379".to_owned(),
             durability: Durability::Os,
-            order,
+            order: Order::All,
+            is_cluster: true,
+            sentinel: SentinelOptions { bound: SENTINEL.parse().ok(), ..SentinelOptions::default() },
             pid: 1,
             run_id: 1,
         };
+        change(&mut options);
         let (sessions, (keys, jobs, notes, sent)) = (Sessions::new(options, now.mono), Default::default());
         let (nodes, (is_backed_up, unsent, held_events, turn_count)) = (Nodes::new(), Default::default());
         let mut stage = Self {
@@ -152,6 +167,32 @@ impl Stage {
     /// Has the node be apart from its cluster.
     pub fn isolate(&mut self, why: Isolation) {
         self.nodes.1 = Some(why);
+    }
+
+    /// Has the node lose or regain the majority of every shard's owners.
+    pub fn set_majority(&mut self, is_reached: bool) {
+        self.nodes.2 = is_reached;
+    }
+
+    /// Makes a node the leader of all sectors.
+    pub fn set_leader(&mut self, node: u32) {
+        (0..self.nodes.0.sectors.len()).for_each(|sector| self.move_sector(sector, node));
+    }
+
+    /// Connects a client to the port that is only a sentinel.
+    pub fn open_sentinel(&mut self, conn: ConnId) {
+        self.sessions.open(
+            self.now.mono,
+            conn,
+            ("192.0.2.9:5".parse().unwrap(), SENTINEL.parse().unwrap()),
+            None,
+        );
+    }
+
+    /// Sends bytes that have waited through a stall of the node.
+    pub fn send_stale(&mut self, conn: ConnId, bytes: &str) {
+        self.sessions.receive_stale(self.now.mono, conn, bytes.into());
+        self.turns();
     }
 
     /// Gives a sector to another node.
@@ -206,6 +247,14 @@ impl Stage {
             Some(held) => held.extend(events),
             None => self.sessions.on_channels(events.collect()),
         }
+    }
+
+    /// Gives every poll of client tracking this answer.
+    pub fn answer_polls(&mut self, names: &Names) {
+        while let Some(LocalRequest::Poll(request, ..)) = self.sessions.take_poll() {
+            self.sessions.on_names(self.now.mono, request, names);
+        }
+        self.turns();
     }
 
     pub fn release_events(&mut self) {

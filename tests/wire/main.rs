@@ -101,7 +101,7 @@ fn kinds_are_distinct_over_all_families() {
         let known = kinds.entry(sample.kind).or_insert_with(|| sample.variant.clone());
         assert_eq!(*known, sample.variant, "two kinds of message have the ordinal {:#04x}", sample.kind);
     }
-    assert_eq!(kinds.len(), 177, "the kinds have changed: update this count and the golden bytes");
+    assert_eq!(kinds.len(), 178, "the kinds have changed: update this count and the golden bytes");
 }
 
 #[test]
@@ -192,7 +192,13 @@ fn a_cut_body_in_a_whole_frame_is_an_error() {
             let frame = framed(sample.kind, end as u32, &sample.body[..end]);
             let frame = frames(&frame, CAP).expect("right checksums").pop().expect("one frame");
             let result = (sample.decode)(frame.kind, frame.body);
-            assert!(result.is_err(), "{} cut at {end} is taken for a message", sample.name);
+            // A message may end before a field that a later level has added.
+            let is_older = |other: &Sample| other.kind == sample.kind && other.body == sample.body[..end];
+            assert!(
+                result.is_err() || samples::all().iter().any(is_older),
+                "{} cut at {end} is taken for a message",
+                sample.name
+            );
         }
         let longer = [&sample.body[..], &[0]].concat();
         assert!((sample.decode)(sample.kind, longer.into()).is_err(), "{} and a byte more", sample.name);

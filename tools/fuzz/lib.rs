@@ -9,6 +9,7 @@ mod input;
 mod log;
 mod rdb;
 mod resp;
+mod restore;
 mod x509;
 
 use std::path::PathBuf;
@@ -32,6 +33,7 @@ impl Target {
             "log" => Self { check: log::check, seeds: log::seeds },
             "rdb" => Self { check: rdb::check, seeds: rdb::seeds },
             "resp" => Self { check: resp::check, seeds: resp::seeds },
+            "restore" => Self { check: restore::check, seeds: restore::seeds },
             "x509" => Self { check: x509::check, seeds: x509::seeds },
             other => panic!("GTSTORE_FUZZ is {other:?}, which is no target; see tools/fuzz.sh --help"),
         };

@@ -3,13 +3,27 @@
 use crate::input::pieces;
 use gtstore_cli::count_snapshot_records;
 
+const TIME: &[u8] = &4_102_444_800_000u64.to_le_bytes();
+
 /// A snapshot for each type of value.
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
-    let (time, id): (&[u8], &[u8]) = (&4_102_444_800_000u64.to_le_bytes(), &[0; 16]);
+    let snapshot = |header: &[u8], number: u8, value: &[u8]| {
+        let file = [header, b"\xfe\0\xfc", TIME, &[number], b"\x01k", value, b"\xff", &[0; 8]].concat();
+        assert_eq!(read(&[&file]), Ok(1), "the seed of type {number}");
+        file
+    };
+    let mut seeds = vec![snapshot(b"VALKEY080", 22, &[b"\x01\x01f\x01v", TIME].concat())];
+    seeds.extend(values().into_iter().map(|(number, value)| snapshot(b"REDIS0014", number, &value)));
+    seeds
+}
+
+/// A value for each of Redis' type numbers.
+pub(crate) fn values() -> Vec<(u8, Vec<u8>)> {
+    let (time, id): (&[u8], &[u8]) = (TIME, &[0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0]);
     let ziplist = packed(b"\0\0\0\0\xff\xff\0\x01m\x03\xf3\x02\x01n\x03\xc0\x00\x80\xff");
     let listpack = numbers(&[1, 2, 0, 3, 4, 5]);
     let entries = numbers(&[2, 0, 1, 7, 0, 2, 0, 0, 8, 4, 0, 0, 1, 1, 7, 8, 6]);
-    let stream = [b"\x01\x10", id, &entries, b"\x02\0\x01"].concat();
+    let stream = [b"\x01\x10", id, &entries, b"\x02\x01\x01"].concat();
     let pending = [b"\x01", id, time, b"\x01\x01\x01c", time].concat();
     let group = [b"\0\0\0\0\x02\x01\x01g\0\0\0", &pending[..], time, b"\x01", id].concat();
     let values: [(&[u8], &[&[u8]]); 18] = [
@@ -32,17 +46,9 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         (&[27], &[&stream, &group, b"\0\0\0\x01\x01p\x01\x01i\0\0\0\0"]),
         (&[28], &[b"\x01\0\x05\x03\x01x"]),
     ];
-    let snapshot = |header: &[u8], kind: u8, value: &[&[u8]]| {
-        let file =
-            [header, b"\xfe\0\xfc", time, &[kind], b"\x01k", &value.concat(), b"\xff", &[0; 8]].concat();
-        assert_eq!(read(&[&file]), Ok(1), "the seed of type {kind}");
-        file
-    };
-    let mut seeds = vec![snapshot(b"VALKEY080", 22, &[b"\x01\x01f\x01v", time])];
-    for (kinds, value) in values {
-        seeds.extend(kinds.iter().map(|&kind| snapshot(b"REDIS0014", kind, value)));
-    }
-    seeds
+    let each =
+        |(numbers, value): (&[u8], &[&[u8]])| Vec::from_iter(numbers.iter().map(|&it| (it, value.concat())));
+    values.into_iter().flat_map(each).collect()
 }
 
 pub(crate) fn check(input: &[u8]) {

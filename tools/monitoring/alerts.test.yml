@@ -332,6 +332,19 @@ tests:
         exp_samples: [{labels: '{alertname="GTStoreOverloaded",gtstore_cluster="a"}', value: 1}]
       - {eval_time: 5m, expr: *firing, exp_samples: []}
 
+  - name: a limit refuses one Redis command
+    interval: 1m
+    input_series:
+      - *a1
+      - {series: 'gtstore_redis_refused_total{job="kv",instance="a1",limit="step"}', values: '0 0 0 1x20'}
+      - {series: 'gtstore_redis_refused_total{job="kv",instance="a1",limit="key"}', values: '0x23'}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing, exp_samples: []}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="GTStoreRedisCommandsRefused",gtstore_cluster="a"}', value: 1}]
+      - {eval_time: 19m, expr: *firing, exp_samples: []}
+
   - name: a prepared transaction waits
     interval: 1m
     input_series:

@@ -298,6 +298,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot keep up, and refuses requests"
           description: "Refused requests are not applied. Reduce the load, or add nodes."
+      - alert: GTStoreRedisCommandsRefused
+        expr: |
+          sum by (gtstore_cluster, limit) (
+            increase(gtstore_redis_refused_total[15m])
+            * on (job, instance) group_left (gtstore_cluster) gtstore_cluster_info
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A limit of the kind '{{ $labels.limit }}' has refused Redis commands"
+          description: "Some clients hide that from their application. 'gtstore health' shows the command and its key."
       - alert: GTStoreTransactionInDoubt
         expr: |
           max by (gtstore_cluster) (

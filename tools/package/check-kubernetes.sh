@@ -224,8 +224,9 @@ grow_and_shrink() {
 }
 
 upgrade() {
-  recipe Upgrade
   recipe Upgrade 2
+  recipe Upgrade
+  recipe Upgrade 3
 }
 
 step_upgrade() {

@@ -14,8 +14,9 @@ use gtstore_protocol::types::ClientId;
 /// Time limit for a cluster to form.
 const FORM_US: u64 = 60_000_000;
 
-/// Before one restart in three, up to three starts are killed, each after a random number of its disk operations.
-/// Returns whether the first of them would have doubted unsynced writes, if it had run to its end.
+/// In one restart of three, first simulates up to three starts that are killed after a random number of disk
+/// operations. Returns whether the node would have known that it may have lost unsynced writes, had the first of these
+/// starts not been killed; `None` if there was no such start.
 fn kill_starts(disk: &mut SimDisk, options: &node::Options) -> Option<bool> {
     let (mut rng, mut undisturbed) = (Rng::new(options.chance as u64), None);
     let kills =
@@ -50,6 +51,7 @@ fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running
         cache_bytes: tuning.cache_bytes,
         classes: gtstore_values::events::Classes::default(),
         page_bytes: tuning.page_bytes,
+        step_bytes: gtstore_protocol::limits::STEP_BYTES_MAX,
         runs_scripts: true,
         script_clock: None,
         segment_bytes: tuning.segment_bytes,
@@ -175,7 +177,7 @@ impl World {
         table.is_serving()
             && settled
             && !table.is_moving()
-            && self.course.left.is_empty()
+            && !self.is_on_course()
             && table.present().count() >= nodes
             && agree.count() >= nodes
     }

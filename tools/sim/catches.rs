@@ -1,4 +1,5 @@
-//! How seeds catch the planted bugs: one row for each, with its scenario and the sign by which it shows.
+//! Lists the bugs that are planted on purpose to test the simulator. Each row names the scenario that catches the bug,
+//! and the failure message by which it shows.
 //!
 //! Some seed below [`SEEDS_MAX`] must catch the bug of every row. A bug that seeds meet less often has no row. It has a
 //! scripted scenario among the unit tests of its crate instead, and `tests/sim.rs` checks that it has one.
@@ -15,9 +16,10 @@ pub const SEEDS_MAX: u64 = 200;
 pub struct Catch {
     pub mutant: Mutant,
     pub scenario: Scenario,
-    /// The seed that caught the bug last. A search begins there to save time, and is no less sure if it is outdated.
+    /// The seed that last caught the bug. A search tries it first to save time, and goes on to the others if it no
+    /// longer catches the bug.
     pub seed: u64,
-    /// Text that one line of the broken promises must contain, where `...` stands for any text.
+    /// Text that one line of the run's failure messages must contain, where `...` stands for any text.
     sign: &'static str,
 }
 
@@ -67,6 +69,9 @@ pub const CATCHES: &[Catch] = &[
     bug(EvictWhenCutOff, Eventual, 47, ""),
     bug(EvictThoughHeard, Eventual, 0, ""),
     bug(EvictOneAlone, Eventual, 19, ""),
+    bug(RelocateByOldOwners, Placements, 0, "did not become whole"),
+    bug(RelocateWithoutStream, Placements, 0, "is no prefix"),
+    bug(MoveHomeAlone, Placements, 27, "is not linearizable"),
     bug(JoinUnheard, Eventual, 0, "no owner hears it"),
     bug(KeepStalledJoin, Strong, 0, "is not served when a join has stalled"),
     bug(JoinWithoutDisk, Strong, 0, "is not served when a join has stalled"),
@@ -93,18 +98,18 @@ pub const CATCHES: &[Catch] = &[
     bug(AckWrittenForSynced, Eventual, 0, ""),
     bug(AwaitSilentOwner, Eventual, 3, ""),
     bug(ConfirmDiffering, Eventual, 11, ""),
-    bug(PromiseTwice, Strong, 56, ""),
+    bug(PromiseTwice, Strong, 70, ""),
     bug(AcceptOldTerm, Strong, 9, ""),
     bug(OwnVoteBeforeDurable, Strong, 5, ""),
-    bug(ReadWithoutConfirm, Strong, 86, ""),
+    bug(ReadWithoutConfirm, Strong, 100, ""),
     bug(TrustOwnRegister, Strong, 9, ""),
     bug(CheckpointUncompared, Strong, 7, ""),
     bug(NoReceipts, Strong, 1, ""),
-    bug(FailAfterProposal, Strong, 23, ""),
-    bug(IgnoreLocks, Transactions, 53, ""),
+    bug(FailAfterProposal, Strong, 25, ""),
+    bug(IgnoreLocks, Transactions, 59, ""),
     bug(MultiReadOnce, Transactions, 11, ""),
     bug(UnlockBeforeAbort, Transactions, 68, ""),
-    bug(CommitOverAbort, Transactions, 135, ""),
+    bug(CommitOverAbort, Transactions, 148, ""),
     bug(LateCommit, Transactions, 2, ""),
     bug(ReapPinned, Transactions, 2, ""),
     bug(BreakPrepared, Transactions, 2, ""),
@@ -132,6 +137,10 @@ pub const CATCHES: &[Catch] = &[
     bug(OvertakeWaiters, Waiters, 0, ""),
     bug(AwaitSilentWaiter, Waiters, 0, ""),
     bug(WakeOnlyByFrames, Waiters, 0, ""),
+    bug(InvalidateBeforeReply, Caches, 0, "without a fault...and the store"),
+    bug(TrackWithoutExpiry, Caches, 0, "without a fault...and the store Nil"),
+    bug(TrackPastFlush, Caches, 0, "after a flush...and the store Nil"),
+    bug(TrackWhenCutOff, Caches, 0, "while a node is cut off...and the store"),
     bug(SkipLostPost, Channels, 7, "has missed"),
     bug(TakePostTwice, Channels, 7, "behind"),
     bug(IgnoreDroppedMessages, Channels, 1, "has missed"),
@@ -162,7 +171,7 @@ pub const CATCHES: &[Catch] = &[
     bug(RemovePinned, Backups, 0, "without a restart"),
     bug(PinForEver, Backups, 1, "nobody reads"),
     bug(DropLocks, Backups, 9, "the bank's total is off"),
-    bug(SkipPage, Backups, 23, "do not add up"),
+    bug(SkipPage, Backups, 26, "do not add up"),
     bug(BackupOneOwner, Backups, 7, "which was deleted"),
     bug(BackupAcrossFence, Backups, 52, "which was deleted"),
     bug(RestoreOldVersions, Backups, 0, "a version has gone back"),
@@ -172,7 +181,7 @@ pub const CATCHES: &[Catch] = &[
     bug(PositionBeforeRead, Watches, 5, "and the store has"),
     bug(DropSecondName, Watches, 10, "and the store has"),
     bug(WalkWithoutForgotten, Watches, 3, "and the store has"),
-    bug(ResumePastForgotten, Watches, 97, "and the store has"),
+    bug(ResumePastForgotten, Watches, 132, "and the store has"),
     bug(ResumePastDrop, Watches, 2, "and the store has"),
     bug(ResumePastCrash, Watches, 1, "and the store has"),
     bug(NewNodeFromEnd, Watches, 6, "and the store has"),

@@ -98,7 +98,8 @@ impl Judge<'_> {
         if self.is_stored_once(write) { write.end_us } else { write.start_us.saturating_add(ATTEMPT_US) }
     }
 
-    /// Whether a clock was wrong by hours during the write, which set the expiry, or during the read.
+    /// Whether it is uncertain when the value expires, because a clock was wrong by hours during the write or during
+    /// the read.
     fn is_end_unsure(&self, write: &Op, read: &Op) -> bool {
         let were_off = |from_us, until_us| self.off.is_some_and(|clocks| clocks.were_off(from_us, until_us));
         were_off(write.start_us, self.done_us(write)) || were_off(read.start_us, read.end_us)
@@ -136,7 +137,7 @@ impl Judge<'_> {
         if self.is_stored_once(write) && write.fallbacks == 0 { write.end_us } else { u64::MAX }
     }
 
-    /// A read's context covers every write acknowledged before the read started.
+    /// Checks that a read's context covers every write that was acknowledged before the read started.
     fn covers_acknowledged(&self, read: &Op, broken: &mut Vec<String>) {
         let Told::Values(values, context) = &read.told else { return };
         for (write, dot) in self.known_to(read) {
@@ -146,9 +147,9 @@ impl Judge<'_> {
                 );
             }
         }
-        // "Not found" needs enough owners to overlap every write that owners acknowledged, whichever other nodes were
-        // asked. An owner that knows it lost writes does not confirm that a key is absent, but a tombstone it received
-        // since may be older than those writes.
+        // A read that finds nothing must not have missed a write that only owners acknowledged, since "not found" needs
+        // enough owners to overlap every such write. One exception is an owner that has lost the write: it does not
+        // report the key as absent, but may answer with an older tombstone that it has received since.
         let is_there = |dot: Dot| !self.seen.is_reaped(self.id, &self.key, dot, read.end_us);
         let may_be_older = |write: &Op| !context.is_empty() && self.is_forgotten_since(write.start_us);
         let mut missed = self.acknowledged_before(read).filter(|(write, dot)| {
@@ -208,8 +209,8 @@ impl Judge<'_> {
         }
     }
 
-    /// In an `lww` keyspace, a value that was read and replaced does not return under another dot, because a retried
-    /// write keeps its first timestamp.
+    /// Checks that in an `lww` keyspace a value that was read and replaced does not return under another dot. A retry
+    /// cannot bring it back, because a retried write keeps its first timestamp.
     fn stays_replaced(&self, read: &Op, values: &[(Dot, bytes::Bytes)], broken: &mut Vec<String>) {
         for (_, value) in values {
             let replaced = self.known_to(read).find(|(write, _)| {
@@ -227,8 +228,8 @@ impl Judge<'_> {
         }
     }
 
-    /// In a `siblings` keyspace, an acknowledged value is present unless it expired or a writer that saw it replaced
-    /// it.
+    /// Checks that in a `siblings` keyspace a read has each acknowledged value, unless it has expired or a writer that
+    /// saw it has replaced it.
     fn all_there(&self, read: &Op, values: &[(Dot, bytes::Bytes)], broken: &mut Vec<String>) {
         for (write, dot) in self.known_to(read) {
             let there = values.iter().any(|entry| entry.0 == dot);
@@ -245,8 +246,8 @@ impl Judge<'_> {
         }
     }
 
-    /// In an `lww` keyspace, a read never returns a write that finished before another acknowledged write started. As
-    /// documented, a write retried on another node may lose to an older one.
+    /// Checks that in an `lww` keyspace a read never returns a write that finished before another acknowledged write
+    /// started. As documented, a write retried on another node may lose to an older one.
     fn latest(&self, read: &Op, values: &[(Dot, bytes::Bytes)], broken: &mut Vec<String>) {
         // A write's timestamp exceeds its predecessor's only if the predecessor was not lost.
         if !self.space.writes_meet() || self.is_forgotten_since(0) {

@@ -143,7 +143,8 @@ mod tests {
                     let within = drawn.iter().filter(|&&drawn| drawn <= ms).count() as f64 / DRAWS as f64;
                     let expected = mixture.within(ms);
                     let what = format!("{} {leg:?}: {within} within {ms} ms, not {expected}", model.name());
-                    // Four standard deviations of the worst case.
+                    // The tolerance is four standard deviations of the sampled share, at the probability 0.5 where it
+                    // varies most.
                     assert!((within - expected).abs() < 0.0045, "{what}");
                 }
             }

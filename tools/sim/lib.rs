@@ -48,6 +48,7 @@ mod managers;
 mod mishaps;
 mod operator;
 pub mod overload;
+mod placement;
 mod process;
 mod redis;
 mod resize;
@@ -69,6 +70,7 @@ mod world;
 pub use channels::run_channels;
 pub use crash::{CrashReport, CrashSettings, FlipReport, crash_sweep, flip_sweep};
 pub use managers::{managers_journal, run_managers};
+pub use placement::PLACING_SEEDS;
 pub use redis::{RedisReport, redis_journal, run_flushes, run_redis};
 pub use resize::RESIZING_SEEDS;
 pub use rights::run_rights;
@@ -77,8 +79,8 @@ pub use scenario::{OPS, REDIS_OPS, Scenario};
 pub use strong::{Excuse, Recorder, StrongReport};
 pub use transactions::TransactionReport;
 pub use trouble::{
-    LARGE_COUNT, TROUBLE_COUNT, run_backups, run_erasure, run_large, run_mirror, run_trouble, run_waiters,
-    run_watches, trouble_journal,
+    LARGE_COUNT, TROUBLE_COUNT, run_backups, run_caches, run_erasure, run_large, run_mirror, run_trouble,
+    run_waiters, run_watches, trouble_journal,
 };
 pub use users::run_users;
 pub use weather::{Fault, LeftOut};

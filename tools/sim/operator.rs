@@ -130,8 +130,9 @@ impl World {
         }
     }
 
-    /// Applies the manual's remedy for the one state that does not heal by itself: two owners of a sector have missed
-    /// rounds of reaping, and the third was restored from a snapshot. Returns whether the run has had those faults.
+    /// Destroys and evicts the node that was restored from a snapshot, if two nodes have also missed a removal of
+    /// tombstones. That is the manual's remedy for the one state that does not heal by itself, in which these three own
+    /// the same sector. Returns whether the remedy was applied.
     pub(super) fn replace_restored_among_outdated(&mut self) -> bool {
         let Some(restored) = self.seen.restored().filter(|proc| !self.gone.contains_key(proc)) else {
             return false;

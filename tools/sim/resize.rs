@@ -1,5 +1,6 @@
 //! A simulated operator who repeatedly changes the number of copies of all keyspaces, alongside any scenario.
 
+use super::placement::Placer;
 use super::world::{Outside, World};
 use gtstore_protocol::ring::{Copies, Edit, KeyspaceSettings, MemberState, SettingsChoice};
 use gtstore_protocol::types::Epoch;
@@ -34,9 +35,16 @@ pub(super) struct Course {
 }
 
 impl World {
-    /// Makes the operator go through these numbers of copies, if the seed is at least [`RESIZING_SEEDS`].
+    /// Makes the operator go through these numbers of copies, if the seed is at least [`RESIZING_SEEDS`]. It also
+    /// changes placements, if the seed asks for that.
     pub(super) fn begin_course(&mut self, seed: u64, course: &[u8]) {
         self.course.left.extend(course.iter().filter(|_| seed >= RESIZING_SEEDS));
+        self.placer = Placer::draw(seed);
+    }
+
+    /// Whether the operator has changes left to make.
+    pub(super) fn is_on_course(&self) -> bool {
+        !(self.course.left.is_empty() && self.placer.left.is_empty())
     }
 
     /// Asks the manager once for `n` copies of every keyspace. It may refuse.
@@ -63,16 +71,18 @@ impl World {
 
     /// Takes the operator's next step, if it is time.
     pub(super) fn follow_course(&mut self) {
-        let Some((&n, table)) = self.course.left.front().and_then(|n| Some((n, self.table()?))) else {
+        let Some(epoch) = self.table().filter(|_| self.is_on_course()).map(|table| table.resize.epoch) else {
             return;
         };
-        let (epoch, is_resizing) = (table.resize.epoch, table.is_resizing());
-        // Nodes may have left or died, and a cancellation would make one that is joining wait.
-        let is_possible = table.eligible().count() >= usize::from(n);
-        let may_cancel = is_resizing && table.members.values().all(|it| it.state != MemberState::Joining);
         if epoch != self.course.seen.0 {
             (self.course.seen, self.course.has_news) = ((epoch, self.now_us), true);
         }
+        self.follow_placer();
+        let Some((&n, table)) = self.course.left.front().zip(self.table()) else { return };
+        let is_resizing = table.is_redistributing();
+        // Nodes may have left or died, and a cancellation would make one that is joining wait.
+        let is_possible = table.eligible().count() >= usize::from(n);
+        let may_cancel = is_resizing && table.members.values().all(|it| it.state != MemberState::Joining);
         if self.now_us < self.course.look_at_us {
             return;
         }
@@ -92,7 +102,7 @@ impl World {
     /// change finishes only while all owners are up.
     pub(super) fn stretched(&self, after_us: u64, event: Outside) -> u64 {
         match event {
-            _ if self.course.left.is_empty() || self.now_us < self.course.seen.1 + BUSY_US => after_us,
+            _ if !self.is_on_course() || self.now_us < self.course.seen.1 + BUSY_US => after_us,
             Outside::Client(_) => STRETCH * after_us,
             Outside::Fault => 2 * after_us,
             _ => after_us,

@@ -1,4 +1,4 @@
-//! The client's side of RESP2, written without the port's codec: commands as bytes, and what replies say.
+//! The client's side of RESP, written without the port's codec: commands as bytes, and what replies say.
 
 use bytes::Bytes;
 use gtstore_values::reply::Reply;
@@ -42,14 +42,16 @@ pub(super) fn take_reply(bytes: &mut Bytes) -> Option<Reply> {
         ("-", _) => Reply::error(text),
         (":", _) => Reply::Integer(text.parse().ok()?),
         ("$", "-1") => Reply::Nil,
+        ("_", "") => Reply::Nil,
         ("*", "-1") => Reply::NilArray,
         ("$", _) => {
             let length: usize = text.parse().ok()?;
             bytes.get(length..).filter(|rest| rest.starts_with(b"\r\n"))?;
             Reply::Bulk(bytes.split_to(length + 2).slice(..length))
         }
-        ("*", _) => {
-            let count: usize = text.parse().ok()?;
+        // A push and a map of RESP3 become arrays, as they are in RESP2.
+        ("*" | ">" | "%", _) => {
+            let count = text.parse::<usize>().ok()? * if kind == "%" { 2 } else { 1 };
             Reply::Array((0..count).map(|_| take_reply(bytes)).collect::<Option<_>>()?)
         }
         _ => return None,

@@ -3,9 +3,9 @@
 
 use crate::overload::overload;
 use crate::{
-    CrashSettings, LeftOut, RESIZING_SEEDS, Settings, crash_sweep, flip_sweep, insist, run, run_backups,
-    run_channels, run_erasure, run_flushes, run_large, run_managers, run_mirror, run_redis, run_rights,
-    run_trouble, run_users, run_waiters, run_watches,
+    CrashSettings, LeftOut, PLACING_SEEDS, RESIZING_SEEDS, Settings, crash_sweep, flip_sweep, insist, run,
+    run_backups, run_caches, run_channels, run_erasure, run_flushes, run_large, run_managers, run_mirror,
+    run_redis, run_rights, run_trouble, run_users, run_waiters, run_watches,
 };
 use gtstore_protocol::mutant::Planted;
 
@@ -25,10 +25,13 @@ pub enum Scenario {
     Transactions,
     /// Transactions while the number of copies changes.
     Copies,
+    /// Transactions while placements change.
+    Placements,
     Upgrades,
     Redis,
     Flushes,
     Waiters,
+    Caches,
     Channels,
     Troubles,
     Large,
@@ -59,10 +62,12 @@ impl Scenario {
             | Self::Strong
             | Self::Transactions
             | Self::Copies
+            | Self::Placements
             | Self::Upgrades => verdict(&run(self.settings(seed, planted)).broken),
             Self::Redis => verdict(&run_redis(seed, REDIS_OPS, planted).broken),
             Self::Flushes => run_flushes(seed, planted),
             Self::Waiters => run_waiters(seed, planted),
+            Self::Caches => run_caches(seed, planted),
             Self::Channels => run_channels(seed, planted),
             Self::Troubles => run_trouble(seed, planted),
             Self::Large => run_large(seed, planted),
@@ -86,11 +91,17 @@ impl Scenario {
     #[must_use]
     pub fn settings(self, seed: u64, planted: Planted) -> Settings {
         let is_drawn = matches!(self, Self::Drawn | Self::Upgrades);
+        let first = match self {
+            Self::Copies => RESIZING_SEEDS,
+            Self::Placements => PLACING_SEEDS,
+            _ => 0,
+        };
         Settings {
-            seed: if self == Self::Copies { RESIZING_SEEDS + seed } else { seed },
+            seed: seed + first,
             ops: OPS,
             strong: (!is_drawn).then_some(self != Self::Eventual),
-            transactions: (!is_drawn).then_some(matches!(self, Self::Transactions | Self::Copies)),
+            transactions: (!is_drawn)
+                .then_some(matches!(self, Self::Transactions | Self::Copies | Self::Placements)),
             upgrades: self == Self::Upgrades,
             planted,
             left_out: LeftOut::default(),
@@ -99,7 +110,8 @@ impl Scenario {
         }
     }
 
-    /// The command line that runs a seed again. The last three scenarios have none with the same settings.
+    /// The command line that runs a seed again. `Crashes`, `FlippedBits` and `Overload` have no command line with the
+    /// same settings.
     #[must_use]
     pub fn replay(self, seed: u64) -> String {
         let options = match self {
@@ -108,10 +120,12 @@ impl Scenario {
             Self::Strong => " --strong --no-transactions",
             Self::Transactions => " --transactions",
             Self::Copies => " --copies --transactions",
+            Self::Placements => " --placement --transactions",
             Self::Upgrades => " --upgrades",
             Self::Redis => &format!(" --redis --ops {REDIS_OPS}"),
             Self::Flushes => " --flushes",
             Self::Waiters => " --waiters",
+            Self::Caches => " --caches",
             Self::Channels => " --channels",
             Self::Troubles => " --troubles",
             Self::Large => " --large",

@@ -54,12 +54,13 @@ pub(super) fn missing(n: u8, sectors: &[Sector], up: &BTreeSet<NodeId>) -> Vec<F
     findings
 }
 
-/// A change of the number of copies that waits for owners that are down.
+/// A change of the number of copies or of a placement that waits for owners that are down.
 pub(super) fn stuck_resize(table: &Table, up: &BTreeSet<NodeId>) -> Option<Finding> {
-    let awaited = &table.resizing_owners() - up;
-    let text = format!("the change of the number of copies waits for {}", names(&awaited));
-    let advice = "A change of the number of copies needs all owners: bring them back, replace them, or run 'gtstore \
-                  cluster cancel'.";
+    let awaited = &table.redistributing_owners() - up;
+    let what = if table.resize.next.is_empty() { "a placement" } else { "the number of copies" };
+    let text = format!("the change of {what} waits for {}", names(&awaited));
+    let advice = "A change of the number of copies or of a placement needs all owners: bring them back, replace them, \
+                  or run 'gtstore cluster cancel'.";
     (!awaited.is_empty()).then(|| Finding::new("copies_stuck", text, advice).about_all(&awaited))
 }
 

@@ -43,13 +43,12 @@ pub(super) fn unrecorded(survey: &Survey) -> Option<Finding> {
         for sector in (0..=u16::MAX).map(SectorId).take(if learners.is_empty() { 0 } else { keys.of }) {
             let is_learner = |node| learners.iter().any(|it| it.0 == node && it.1.contains((id, sector)));
             let lacks = |node| is_learner(node) || table.is_lost(node);
-            let mut holders = table.sector(sector).holders(keyspace.settings.n.into());
+            let mut holders = table.holders_of((id, sector));
             let is_new = holders.any(|holder| is_learner(holder) && !accepted.contains(&holder));
             if is_new && table.has_lost_majority((id, sector), lacks) {
                 keys.keyspaces.insert(keyspace.name.clone());
                 keys.sectors.insert(sector);
-                nodes
-                    .extend(table.sector(sector).holders(keyspace.settings.n.into()).filter(|&it| lacks(it)));
+                nodes.extend(table.holders_of((id, sector)).filter(|&it| lacks(it)));
             }
         }
     }

@@ -9,6 +9,7 @@
 //! | `copies` | copies that are missing, owed or damaged, and dead keys that stay |
 //! | `hosts` | copies that share a host |
 //! | `machines` | trouble with disks, load and clocks |
+//! | `placement` | keyspaces that outgrow their one set of owners |
 //! | `states` | one state for each node |
 
 mod copies;
@@ -17,6 +18,7 @@ mod links;
 mod losses;
 mod machines;
 mod managers;
+mod placement;
 mod refusals;
 mod states;
 #[cfg(test)]
@@ -24,6 +26,7 @@ mod tests;
 
 pub(super) use losses::MAJORITY_LOST;
 pub use machines::manager_clock_offset_ms;
+pub(super) use placement::spreadable;
 pub(super) use states::{NodeState, node_states};
 
 use super::certificates;
@@ -94,6 +97,7 @@ pub(crate) fn diagnose(survey: &Survey) -> Diagnosis {
     findings.extend(refusals::stood_in(&best));
     findings.extend(low_disks.iter().map(machines::no_room));
     findings.extend(answered(reports).filter_map(machines::memory));
+    findings.extend(placement::crowded(survey));
     findings.extend(copies::owed(survey, &no_room, &up));
     findings.extend(copies::lacking(survey));
     findings.extend(self_reports(survey).filter_map(copies::damaged));

@@ -103,10 +103,10 @@ pub(super) fn learners(survey: &Survey, sides: &[Side]) -> Option<Finding> {
     for (node, report) in answered(&survey.reports) {
         let Some(side) = sides.iter().find(|side| side.nodes.contains(&node)) else { continue };
         let learning = &report.condition.learning;
-        let copies =
-            learning.keyspaces.iter().filter_map(|id| Some(table.keyspaces.get(id)?.settings.n)).max();
-        let sectors = learning.sectors.iter().filter_map(|sector| table.sectors.get(usize::from(sector.0)));
-        let owners = sectors.flat_map(|sector| sector.nodes(copies.unwrap_or(0).into()));
+        let shards =
+            learning.keyspaces.iter().flat_map(|&id| learning.sectors.iter().map(move |&it| (id, it)));
+        let owners =
+            shards.flat_map(|shard| table.home_sector(shard).nodes(table.copies_of(shard.0).now.into()));
         for absent in owners.filter(|&owner| !side.nodes.contains(&owner) && !table.is_lost(owner)) {
             nodes.insert(node);
             awaited.insert(absent);

@@ -9,7 +9,7 @@ use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Member, Sector, Slot, T
 use gtstore_protocol::types::{ClusterId, DiskUuid, Epoch, Health, Incarnation, KeyspaceId, SectorId};
 use gtstore_protocol::wire::client::v1::denials;
 use gtstore_protocol::wire::client::{HintStatus, InDoubt, TransactionId};
-use gtstore_protocol::wire::{Backlog, Condition, SelfReport, Vitals};
+use gtstore_protocol::wire::{Backlog, Condition, KeyspaceUse, SelfReport, StorageUse, Vitals};
 
 /// A cluster status in which nodes 1, 2 and so on have these healths.
 fn status(healths: &[Health]) -> ClusterStatus {
@@ -208,6 +208,35 @@ fn a_node_warns_of_its_memory_before_it_refuses_puts() {
     assert!(texts(&survey)[0].starts_with("node 1 refuses puts, because it is out of memory"));
     survey.reports.insert(NodeId(2), report(Pressure::Short));
     assert!(headline(&survey).starts_with("Unavailable: puts to keyspace default fail"));
+}
+
+#[test]
+fn spreading_is_advised_before_the_owners_of_a_keyspace_that_is_together_are_full() {
+    let (id, mut table) = (KeyspaceId::FIRST_STRONG, table(&[&[1, 2], &[2, 3]], 2).unwrap());
+    let member = |node: u32| {
+        let (addr, zone, state) = (format!("n{node}:1"), String::new(), MemberState::Normal);
+        Member { addr, disk_uuid: DiskUuid(node.into()), zone, weight: 100, state }
+    };
+    table.members.extend((1..=3).map(|node| (NodeId(node), member(node))));
+    table.homes.now.insert(id, SectorId(0));
+    let crowded = |table: &Table, log_bytes: u64, own_bytes: u64| {
+        let keyspaces = [(KeyspaceId::default(), 100 - own_bytes), (id, own_bytes)]
+            .map(|(keyspace, bytes)| KeyspaceUse { keyspace, bytes, ..KeyspaceUse::default() });
+        let used = StorageUse {
+            log_bytes,
+            free_bytes: Some(100 - log_bytes),
+            size_bytes: None,
+            keyspaces: keyspaces.into(),
+        };
+        let storage = [(NodeId(1), Ok(used))].into();
+        let found = placement::crowded(&Survey { table: Some(table.clone()), storage, ..Survey::default() });
+        Vec::from_iter(found.into_iter().map(|finding| finding.text))
+    };
+    assert!(crowded(&table, 70, 80)[0].starts_with("keyspace locks is filling node 1"));
+    assert!(crowded(&table, 69, 80).is_empty());
+    assert!(crowded(&table, 90, 10).is_empty(), "spreading would free little");
+    table.members.remove(&NodeId(3));
+    assert!(crowded(&table, 90, 80).is_empty(), "there is no further node");
 }
 
 #[test]

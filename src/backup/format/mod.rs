@@ -17,7 +17,7 @@ use gtstore_protocol::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, PREPARED_MAX, SECTORS_MAX,
     SIBLINGS_DECODED_MAX, STORED_VALUE_BYTES_MAX,
 };
-use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings};
+use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings, Placement};
 use gtstore_protocol::types::{ClusterId, KeyspaceId, NodeId, SectorId, WallMs};
 use gtstore_protocol::wire::backup::CutId;
 use gtstore_protocol::wire::client::TransactionId;
@@ -65,6 +65,8 @@ pub struct Head {
     pub logins: Option<Bytes>,
     /// The limits of the keyspaces that do not have the defaults, if there are any.
     pub limits: Option<Vec<(KeyspaceId, KeyspaceLimits)>>,
+    /// The keyspaces that were together on one set of owners, if there are any. `limits` is then present too.
+    pub together: Option<Vec<KeyspaceId>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -114,7 +116,7 @@ structs! {
     Head {
         id, base: NoneIsZero, cluster, at, sectors, keyspaces: List<KEYSPACES_MAX>,
         prepared: List<{ KEYSPACES_MAX * PREPARED_MAX }>, logins: Optional<Max<BLOCK_BYTES_MAX>>,
-        limits: Trailing<List<KEYSPACES_MAX>>,
+        limits: Trailing<List<KEYSPACES_MAX>>, together: Trailing<List<KEYSPACES_MAX>>,
     }
     SavedKeyspace { id, name: Max<KEYSPACE_NAME_BYTES_MAX>, settings }
     Entry { keyspace, key: Max<KEY_BYTES_MAX>, values: List<SIBLINGS_DECODED_MAX> }
@@ -130,6 +132,13 @@ impl Head {
     #[must_use]
     pub fn limits_of(&self, keyspace: KeyspaceId) -> KeyspaceLimits {
         self.limits.iter().flatten().find(|it| it.0 == keyspace).map_or(KeyspaceLimits::DEFAULT, |it| it.1)
+    }
+
+    /// The placement that a keyspace had.
+    #[must_use]
+    pub fn placement_of(&self, keyspace: KeyspaceId) -> Placement {
+        let is_together = self.together.as_ref().is_some_and(|all| all.contains(&keyspace));
+        if is_together { Placement::Together } else { Placement::Spread }
     }
 }
 

@@ -41,6 +41,7 @@ fn save_entries(entries: &[Entry], base: &[Vec<u8>], deletes: Deletes) -> (Vec<u
         prepared: Vec::new(),
         logins: None,
         limits: None,
+        together: None,
     };
     let mut run = Vec::new();
     let base = open(base).ok().map(|chain| Base { chain, deletes });

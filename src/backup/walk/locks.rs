@@ -110,6 +110,7 @@ impl Source<'_> {
             value_bytes_max: self.cut.table.profile.value_bytes_max(),
             redis_bytes_max: 0,
             is_full: false,
+            step: Default::default(),
             has_reply_registers: false,
             planted: Planted::NONE,
         };

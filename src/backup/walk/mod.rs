@@ -90,6 +90,7 @@ impl<'a> Walk<'a> {
     /// The header for a backup file of this snapshot. Users and tokens are left for the caller to add.
     pub fn head(&mut self, base: Option<CutId>) -> Result<Head, Error> {
         let Cut { id, at, table, .. } = self.source.cut;
+        let together = Some(Vec::from_iter(table.homes.now.keys().copied())).filter(|all| !all.is_empty());
         Ok(Head {
             id: *id,
             base,
@@ -99,7 +100,9 @@ impl<'a> Walk<'a> {
             keyspaces: saved_keyspaces(self.source.cut).collect(),
             prepared: self.source.undecided()?,
             logins: None,
-            limits: Some(Vec::from_iter(table.limits.clone())).filter(|all| !all.is_empty()),
+            limits: Some(Vec::from_iter(table.limits.clone()))
+                .filter(|all| !all.is_empty() || together.is_some()),
+            together,
         })
     }
 

@@ -1,6 +1,7 @@
 //! `whoami`, `user`, `token` and `security`: sends their requests, and waits until the nodes have confirmed a change.
 
 pub(super) mod password;
+pub(super) mod redis_password;
 pub(super) mod security;
 pub(super) mod tokens;
 mod unready;

@@ -1,7 +1,7 @@
 //! `security status`, `close` and `open`.
 
 use super::unready::Clients;
-use super::{change, standing};
+use super::{Changed, change, standing};
 use crate::ask::ask_members;
 use crate::ask::{ask_labels, with_names};
 use crate::cluster::driver::Driver;
@@ -63,22 +63,38 @@ pub(crate) fn close(
     allows_plain: bool,
     (is_forced, yes): (bool, bool),
 ) -> CommandResult {
+    confirm_cut_off(store, allows_plain, is_forced || yes)?;
+    let changed = make_secure(store, allows_plain, is_forced)?;
+    changed.print(out, &format!("the cluster is secure (mode {})", Mode::Closed { allows_plain }))
+}
+
+/// Lists the clients that use keys and that a secure cluster would refuse, and asks whether to go on.
+pub(super) fn confirm_cut_off(store: &mut Store, allows_plain: bool, yes: bool) -> CommandResult {
+    if yes {
+        return Ok(());
+    }
     let mode = standing(store)?.mode;
     let is_cut_off = |client: &Unready| {
         client.is_anonymous && !mode.is_closed() || client.is_plain && mode.allows_plain() && !allows_plain
     };
     let mut driver = Driver::contact(store)?;
     let servers = driver.directory(store)?;
-    if !is_forced && !yes {
-        let clients = Clients::active(store, &mut driver, &servers, is_cut_off)?;
-        let question = format!(
-            "These clients are reading or writing keys, and would be refused:\n{}\
-             Make the cluster secure and cut them off?",
-            clients.lines()
-        );
-        terminal::confirm(&question, clients.is_empty())?;
-    }
-    let security_statuses = ask_statuses(store, &mut driver, &servers)?;
+    let clients = Clients::active(store, &mut driver, &servers, is_cut_off)?;
+    let question = format!(
+        "These clients are reading or writing keys, and would be refused:\n{}\
+         Make the cluster secure and cut them off?",
+        clients.lines()
+    );
+    terminal::confirm(&question, clients.is_empty())
+}
+
+/// Requires a login from now on, and warns of each server that has lately served clients which it now refuses.
+pub(super) fn make_secure(
+    store: &mut Store,
+    allows_plain: bool,
+    is_forced: bool,
+) -> Result<Changed, Failure> {
+    let security_statuses = security_statuses(store)?;
     let changed = change(store, Change::Close { allows_plain, is_forced })?;
     let lately = human_span(CLIENT_SEEN_LATELY_MS / 1000);
     for (server, security) in answered(&security_statuses) {
@@ -93,7 +109,7 @@ pub(crate) fn close(
             "warning: {server} served clients without {lacking} in the last {lately}; they are refused now"
         ));
     }
-    changed.print(out, &format!("the cluster is secure (mode {})", Mode::Closed { allows_plain }))
+    Ok(changed)
 }
 
 pub(crate) fn open(store: &mut Store, out: &mut Output<'_>, yes: bool) -> CommandResult {

@@ -7,6 +7,7 @@
 
 use super::restore::Restore;
 use crate::ask::{ask_status, call_nodes};
+use crate::cluster::placement::gather_new;
 use crate::exit::{Exit, Failure};
 use crate::interrupt;
 use crate::limits::RENAME_WAIT;
@@ -16,7 +17,7 @@ use gtstore_client::{Error, KeyspaceId, KeyspaceSettings, Store, StoreOptions, T
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
-use gtstore_protocol::ring::{Edit, Keyspace, KeyspaceLimits, Table, tag_of};
+use gtstore_protocol::ring::{Edit, Keyspace, KeyspaceLimits, Placement, Table, tag_of};
 use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_server::console::say;
 use std::time::Instant;
@@ -36,6 +37,7 @@ pub(super) struct Staging {
     settings: KeyspaceSettings,
     /// The keyspace's limits. They are set after it is filled, so that no restored key is refused or evicted.
     limits: KeyspaceLimits,
+    placement: Placement,
     /// True if the keyspace is `default` and `--merge` keeps its existing keys.
     is_merged: bool,
     pub(super) stage: Stage,
@@ -113,7 +115,17 @@ impl Staging {
                 "note: with --merge, \"default\" keeps its settings and limits, and those of the backup differ",
             );
         }
-        Ok(Some(Self { saved: saved.id, name, hidden, settings, limits, is_merged, stage: Stage::Planned }))
+        let placement = head.placement_of(saved.id);
+        Ok(Some(Self {
+            saved: saved.id,
+            name,
+            hidden,
+            settings,
+            limits,
+            placement,
+            is_merged,
+            stage: Stage::Planned,
+        }))
     }
 
     pub(super) fn destination(&self) -> Destination {
@@ -138,7 +150,10 @@ impl Staging {
         }
         store.create_keyspace(&self.hidden, self.settings)?;
         self.stage = Stage::Hidden(id_of(store, &self.hidden)?);
-        Ok(())
+        match self.placement {
+            Placement::Together => gather_new(store, &self.hidden, &self.name),
+            Placement::Spread => Ok(()),
+        }
     }
 
     /// Marks the hidden keyspace as filled. Called once all keyspaces have their keys.

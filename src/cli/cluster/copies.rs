@@ -9,13 +9,15 @@ use crate::exit::{CommandResult, Exit, Failure};
 use crate::output::Output;
 use crate::progress::Progress;
 use crate::{interrupt, terminal};
+use gtstore_admin::survey::Replies;
 use gtstore_admin::tally::Tally;
 use gtstore_admin::{survey, usage};
-use gtstore_client::{ErrorKind, Store, Target};
+use gtstore_client::{Error, ErrorKind, Store, Target};
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::ring::{Durability, Edit, Keyspace, LimitsChoice, SettingsChoice, Table};
 use gtstore_protocol::text::human_bytes;
 use gtstore_protocol::types::{KeyspaceId, NodeId};
+use gtstore_protocol::wire::StorageUse;
 use gtstore_server::console::say;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -53,14 +55,15 @@ pub(super) fn change(
     check_room(store, names, n)?;
     let choice = SettingsChoice { n: Some(n), ..choice };
     let has_begun = names.len() > 1 && begin_together(store, names, choice)?;
-    let goes_on = || say("What has begun goes on: see 'gtstore keyspace list', or 'gtstore cluster cancel'.");
-    let begun: Result<Vec<_>, _> = names.iter().map(|name| begin(store, name, choice, limits)).collect();
+    let begin =
+        |name: &&str| after_moves(store, |table| KeyspaceCall::set(table, name, choice)?.limited(limits));
+    let begun: Result<Vec<_>, _> = names.iter().map(begin).collect();
     if begun.is_err() && has_begun {
-        goes_on();
+        say_it_goes_on();
     }
     let ids = begun?;
     let is_over = |table: &Table| !waits || ids.iter().all(|&id| table.next_n(id) != Some(n));
-    let table = follow(store, "copying", is_over).inspect_err(|_| goes_on())?;
+    let table = follow(store, "copying", is_over).inspect_err(|_| say_it_goes_on())?;
     match table.keyspaces.iter().find(|&(id, _)| ids.contains(id) && table.copies_of(*id).next != n) {
         None => Ok(table),
         Some((_, keyspace)) => {
@@ -72,6 +75,10 @@ pub(super) fn change(
             Err(Failure::new(Exit::Conflict, text))
         }
     }
+}
+
+pub(super) fn say_it_goes_on() {
+    say("What has begun goes on: see 'gtstore keyspace list', or 'gtstore cluster cancel'.");
 }
 
 /// Prints notes on the risks of keyspaces that have fewer copies than others. The keyspaces of Redis databases are
@@ -103,8 +110,8 @@ fn names_with(table: &Table, is_meant: impl Fn(u8) -> bool) -> Option<String> {
 }
 
 /// Sends the changes of all keyspaces at once, so that few new tables are made: each new table ends all leader terms
-/// and restarts the transfers. Returns whether any change was granted. [`begin`] repeats the requests, and explains
-/// refusals.
+/// and restarts the transfers. Returns whether any change was granted. [`after_moves`] repeats the requests, and
+/// explains refusals.
 fn begin_together(store: &mut Store, names: &[&str], choice: SettingsChoice) -> Result<bool, Failure> {
     let (table, mut has_begun) = (store.table(Target::Manager)?, false);
     let calls = names.iter().map(|name| KeyspaceCall::set(table.clone(), name, choice));
@@ -122,18 +129,28 @@ fn begin_together(store: &mut Store, names: &[&str], choice: SettingsChoice) -> 
 fn check_room(store: &mut Store, names: &[&str], n: u8) -> CommandResult {
     let (table, roster) = (store.table(Target::Manager)?, usage::roster(&ask_status(store)?));
     let used = ask_each(store, &roster, |_| survey::storage_use());
-    let (mut planned, mut gained) = (table.clone(), BTreeMap::<NodeId, u64>::new());
+    let (mut planned, mut gained) = (table.clone(), Vec::new());
     for (id, &Keyspace { settings, .. }) in names.iter().filter_map(|name| table.keyspace(name)) {
         let edit = Edit::Resize(SettingsChoice { n: Some(n), ..SettingsChoice::default() }.over(settings));
         let begins = table.next_n(id).is_none() && planned.edit_keyspace(id, &edit).is_ok();
         let size =
             usage::size_of(&table, id, &used).filter(|_| begins && settings.durability != Durability::Memory);
         let sector_bytes = size.map_or(0, |size| size.bytes / table.sectors.len() as u64);
-        for node in planned.sectors.iter().flat_map(|sector| sector.holders(n.into()).skip(settings.n.into()))
-        {
-            let bytes = gained.entry(node).or_default();
-            *bytes = bytes.saturating_add(sector_bytes);
-        }
+        let owners = |sector| planned.home_sector((id, sector)).holders(n.into()).skip(settings.n.into());
+        gained.extend(table.sector_ids().flat_map(owners).map(|node| (node, sector_bytes)));
+    }
+    check_gains(gained, &used)
+}
+
+/// Fails if the copies that a node would get, each given with its bytes, need more than its free disk space.
+pub(super) fn check_gains(
+    copies: impl IntoIterator<Item = (NodeId, u64)>,
+    used: &Replies<StorageUse>,
+) -> CommandResult {
+    let mut gained = BTreeMap::<NodeId, u64>::new();
+    for (node, bytes) in copies {
+        let sum = gained.entry(node).or_default();
+        *sum = sum.saturating_add(bytes);
     }
     for (node, needed) in gained {
         let free = used.get(&node).and_then(|disk| disk.as_ref().ok()?.free_bytes);
@@ -149,15 +166,12 @@ fn check_room(store: &mut Store, names: &[&str], n: u8) -> CommandResult {
 }
 
 /// Begins one keyspace's change, once the moves that block it have ended. Nodes that have just joined cause such moves.
-fn begin(
+pub(super) fn after_moves(
     store: &mut Store,
-    name: &str,
-    choice: SettingsChoice,
-    limits: LimitsChoice,
+    plan: impl Fn(Table) -> Result<KeyspaceCall, Error>,
 ) -> Result<KeyspaceId, Failure> {
     loop {
-        let call = KeyspaceCall::set(store.table(Target::Manager)?, name, choice);
-        match call.and_then(|call| store.keyspace_call(call.limited(limits)?)) {
+        match plan(store.table(Target::Manager)?).and_then(|call| store.keyspace_call(call)) {
             Ok(keyspace) => return Ok(keyspace.id),
             Err(error) if error.kind == ErrorKind::Refused && error.text.contains(Table::MOVES_FIRST) => {
                 await_moves(store)?;
@@ -172,7 +186,11 @@ fn await_moves(store: &mut Store) -> CommandResult {
 }
 
 /// Shows the progress of the transfers until the manager has a table for which `is_over` holds.
-fn follow(store: &mut Store, verb: &'static str, is_over: impl Fn(&Table) -> bool) -> Result<Table, Failure> {
+pub(super) fn follow(
+    store: &mut Store,
+    verb: &'static str,
+    is_over: impl Fn(&Table) -> bool,
+) -> Result<Table, Failure> {
     let (mut progress, mut tally, start) =
         (Progress::new(verb, "copies", None), Tally::default(), Instant::now());
     let mut heard = start;

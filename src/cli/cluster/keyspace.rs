@@ -3,7 +3,7 @@
 //! A change begins with the manager's table. So a missing manager is noticed before anything is requested, and the
 //! refusals here can name options.
 
-use super::copies;
+use super::{copies, placement};
 use crate::ask::{ask_each, ask_status};
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::options::Format;
@@ -13,10 +13,11 @@ use gtstore_admin::json::json_keyspace;
 use gtstore_admin::survey::{self, Replies};
 use gtstore_admin::usage;
 use gtstore_client::{KeyspaceInfo, Store, Target};
-use gtstore_protocol::client::keyspaces::KeyspaceCall;
+use gtstore_protocol::client::keyspaces::{KeyspaceCall, KeyspaceDetails};
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::ring::{
-    Edit, Keyspace, KeyspaceLimits, KeyspaceSettings, LimitsChoice, NameError, SettingsChoice, Table,
+    Edit, Keyspace, KeyspaceLimits, KeyspaceSettings, LimitsChoice, NameError, Placement, SettingsChoice,
+    Table,
 };
 use gtstore_protocol::text::human_bytes;
 use serde_json::Value;
@@ -26,15 +27,40 @@ pub(crate) fn create(
     store: &mut Store,
     out: &mut Output<'_>,
     name: &str,
-    choice: SettingsChoice,
-    limits: LimitsChoice,
+    (choice, limits): (SettingsChoice, LimitsChoice),
+    placement: Option<Placement>,
 ) -> CommandResult {
     let table = store.table(Target::Manager)?;
     let usual = KeyspaceSettings::majority(choice.n.unwrap_or(table.usual_n()));
     let settings = SettingsChoice { strong: false, ..choice }.over(usual);
     check(name, &settings, table.n)?;
     check_existing(&table, name, (&settings, choice.strong))?;
-    carry_out(store, out, KeyspaceCall::create(table, name, choice.over(usual))?.limited(limits)?)
+    let present =
+        table.keyspace(name).map(|(id, _)| table.next_placement(id).unwrap_or(table.placement_of(id)));
+    if let Some((present, _)) = present.zip(placement).filter(|(present, asked)| present != asked) {
+        let text = format!("keyspace {name:?} exists, and is {present}; see 'keyspace set --placement'");
+        return Err(Failure::new(Exit::Conflict, text));
+    }
+    let call = KeyspaceCall::create(table, name, choice.over(usual))?.limited(limits)?;
+    let Some(placement @ Placement::Together) = placement else { return carry_out(store, out, call) };
+    store.keyspace_call(call)?;
+    place(store, out, name, placement, true).map_err(|failure| {
+        failure.followed_by("The keyspace exists; see 'gtstore keyspace set --placement'.")
+    })
+}
+
+/// `keyspace set NAME --placement`. `waits` says whether to wait for the copies, or only until the change has begun.
+pub(crate) fn place(
+    store: &mut Store,
+    out: &mut Output<'_>,
+    name: &str,
+    placement: Placement,
+    waits: bool,
+) -> CommandResult {
+    find(store, name)?;
+    let table = placement::change(store, name, placement, waits)?;
+    let keyspace = KeyspaceInfo::named(&table, name)?;
+    print(out, &keyspace, KeyspaceDetails::of(&table, keyspace.id))
 }
 
 /// `keyspace set NAME`. If N changes, `waits` says whether to wait for the copies, or only until the change has begun.
@@ -52,7 +78,7 @@ pub(crate) fn set(
     };
     let table = copies::change(store, &[name], n, (choice, limits), waits)?;
     let keyspace = KeyspaceInfo::named(&table, name)?;
-    print(out, &keyspace, table.next_n(keyspace.id), table.limits_of(keyspace.id))?;
+    print(out, &keyspace, KeyspaceDetails::of(&table, keyspace.id))?;
     copies::note_differences(&table);
     Ok(())
 }
@@ -86,22 +112,20 @@ fn find(store: &mut Store, name: &str) -> Result<(Table, KeyspaceSettings), Fail
 
 /// Makes a call, and prints the keyspace.
 fn carry_out(store: &mut Store, out: &mut Output<'_>, call: KeyspaceCall) -> CommandResult {
-    let (next_n, limits) = (call.next_n(), call.limits());
-    print(out, &store.keyspace_call(call)?, next_n, limits)
+    let details = call.details();
+    print(out, &store.keyspace_call(call)?, details)
 }
 
-fn print(
-    out: &mut Output<'_>,
-    keyspace: &KeyspaceInfo,
-    next_n: Option<u8>,
-    limits: KeyspaceLimits,
-) -> CommandResult {
+fn print(out: &mut Output<'_>, keyspace: &KeyspaceInfo, details: KeyspaceDetails) -> CommandResult {
+    let KeyspaceDetails { limits, placement, next_n, next_placement } = details;
     let KeyspaceInfo { id, name, settings, .. } = keyspace;
     let mut words = settings_words(settings, id.is_strong()).to_vec();
+    words.extend((placement == Placement::Together).then(|| placement.to_string()));
     words.extend((limits != KeyspaceLimits::DEFAULT).then(|| limits.to_string()));
     words.extend(next_n.map(|n| format!("changing to n {n}")));
+    words.extend(next_placement.map(|next| format!("changing to {next}")));
     let text = format!("OK, keyspace {name} ({})\n", words.join(", "));
-    out.report(&text, &[cells(&[&"OK", name, &id.0])], json_keyspace(id.0, name, (settings, next_n), limits))
+    out.report(&text, &[cells(&[&"OK", name, &id.0])], json_keyspace(keyspace, details))
 }
 
 fn check(name: &str, settings: &KeyspaceSettings, n_max: u8) -> CommandResult {
@@ -167,13 +191,13 @@ pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
 
 pub(super) fn print_all(store: &mut Store, out: &mut Output<'_>, table: &Table) -> CommandResult {
     let keyspaces = table.keyspaces.iter().map(|(&id, keyspace)| (id, keyspace, table.limits_of(id)));
-    // Plain output has no sizes, because scripts count its columns.
+    // Plain output has no sizes or placements, because scripts count its columns.
     let has_sizes = out.format != Format::Plain;
     let roster = has_sizes.then(|| ask_status(store)).transpose()?.map(|status| usage::roster(&status));
     let used = roster.map_or_else(Replies::new, |roster| ask_each(store, &roster, |_| survey::storage_use()));
     if out.format == Format::Json {
-        let all = keyspaces.map(|(id, it, limits)| {
-            let mut row = json_keyspace(id.0, &it.name, (&it.settings, table.next_n(id)), limits);
+        let all = keyspaces.map(|(id, it, _)| {
+            let mut row = json_keyspace(&KeyspaceInfo::new((id, it)), KeyspaceDetails::of(table, id));
             row.extend(usage::json_size(usage::size_of(table, id, &used)));
             row
         });
@@ -182,6 +206,7 @@ pub(super) fn print_all(store: &mut Store, out: &mut Output<'_>, table: &Table) 
     let titles = ["Keyspace", "N", "R", "W", "Conflict", "Durability", "Max bytes", "When full", "Max value"];
     // The columns of limits are shown only if some keyspace has limits.
     let columns = if table.limits.is_empty() { 6 } else { titles.len() };
+    let has_placements = has_sizes && !table.homes.is_empty();
     let size = |bytes: u64| match bytes {
         0 => "-".to_owned(),
         _ if out.format == Format::Table => human_bytes(bytes),
@@ -201,8 +226,13 @@ pub(super) fn print_all(store: &mut Store, out: &mut Output<'_>, table: &Table) 
             let held = usage::size_of(table, id, &used);
             row.extend([cell(held.map(|it| it.keys)), cell(held.map(|it| human_bytes(it.bytes)))]);
         }
+        row.extend(has_placements.then(|| match table.next_placement(id) {
+            Some(next) => format!("{} -> {next}", table.placement_of(id)),
+            None => table.placement_of(id).to_string(),
+        }));
         row
     });
     let rows = rows.collect();
-    out.rows(&[&titles[..columns], &["Keys", "Data"]].concat(), &[1, 2, 3, columns, columns + 1], rows)
+    let last = &["Keys", "Data", "Placement"][..2 + usize::from(has_placements)];
+    out.rows(&[&titles[..columns], last].concat(), &[1, 2, 3, columns, columns + 1], rows)
 }

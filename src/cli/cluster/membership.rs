@@ -68,8 +68,8 @@ fn look(store: &mut Store) -> Result<Outlook, Failure> {
     Ok(Outlook { plan, names, obstacle, is_repeated, weights: weights(&table), losses, ..Outlook::default() })
 }
 
-/// Sends a command to the manager. The manager has replied a moment ago, so a missing reply means that the outcome is
-/// unknown.
+/// Sends a command to the manager. A missing reply is reported as an unknown outcome: the manager was reachable a
+/// moment ago, so it may have received and run the command.
 fn command(store: &mut Store, command: ClusterCommand) -> Result<ClusterPlan, Failure> {
     let began = Instant::now();
     let reply = loop {

@@ -14,6 +14,7 @@ pub(super) mod keyspace;
 pub(super) mod loss;
 pub(super) mod managers;
 pub(super) mod membership;
+pub(super) mod placement;
 mod plan;
 pub(super) mod query;
 pub(super) mod ready;

@@ -47,6 +47,7 @@ fn create(path: &str, text: &str) -> io::Result<()> {
 fn collect(store: &mut Store, time: &str) -> Result<Map<String, Value>, Failure> {
     let mut survey = health::ask(store, Listing::Always)?;
     survey.prepared.forget_keys();
+    survey.forget_refused_keys();
     Ok(object([
         ("time", time.into()),
         ("version", env!("CARGO_PKG_VERSION").into()),

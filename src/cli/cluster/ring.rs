@@ -75,15 +75,15 @@ pub(crate) fn ring(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
 pub(crate) fn owners(store: &mut Store, out: &mut Output<'_>, key: &[u8]) -> CommandResult {
     let table = store.table(Target::Any)?;
     let name = &store.options().keyspace;
-    let (_, keyspace) = table.keyspace(name).ok_or_else(|| suggest::keyspace(&table, name))?;
+    let (id, keyspace) = table.keyspace(name).ok_or_else(|| suggest::keyspace(&table, name))?;
     let sector = table.sector_of(key);
-    let slots = table.slots(sector, keyspace.settings.n);
+    let slots = table.slots_of((id, sector));
     if slots.is_empty() {
         let text = "sectors have no owners yet: too few nodes have joined; see `gtstore status`";
         return Err(Failure::new(Exit::Unavailable, text));
     }
     if out.format == Format::Json {
-        return out.json(json_owners(&table, keyspace.settings.n, key));
+        return out.json(json_owners(&table, id, key));
     }
     if out.format == Format::Table {
         let (sectors, slot, epoch) = (table.sectors.len(), hash_slot(key), table.epoch);
@@ -94,7 +94,7 @@ pub(crate) fn owners(store: &mut Store, out: &mut Output<'_>, key: &[u8]) -> Com
         )?;
     }
     let names = ask_labels(store, out.format);
-    let rows = (1..).zip(slots.iter()).map(|(at, slot): (usize, &Slot)| {
+    let rows = (1..=keyspace.settings.n.into()).zip(slots.iter()).map(|(at, slot): (usize, &Slot)| {
         let addr = table.members.get(&slot.holder()).map_or("?", |member| member.addr.as_str());
         let note = match slot {
             Slot::Settled(_) => String::new(),

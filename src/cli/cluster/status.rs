@@ -141,9 +141,14 @@ pub(super) fn print(
             } else {
                 write!(out, "\n{}", brief_table(status, &found.names))?;
             }
-            for table in survey.table.iter().filter(|table| table.is_resizing()) {
+            for table in survey.table.iter().filter(|table| table.is_redistributing()) {
                 let changes = table.keyspaces.iter().filter_map(|(&id, keyspace)| {
-                    Some(format!("{} from {} to {}", keyspace.name, keyspace.settings.n, table.next_n(id)?))
+                    Some(match table.next_placement(id) {
+                        Some(next) => format!("{} from {} to {next}", keyspace.name, table.placement_of(id)),
+                        None => {
+                            format!("{} from {} to {}", keyspace.name, keyspace.settings.n, table.next_n(id)?)
+                        }
+                    })
                 });
                 writeln!(out, "\nCopies are changing: {}.", Vec::from_iter(changes).join(", "))?;
             }

@@ -2,7 +2,7 @@
 
 use super::{Opt, Spec, YES, flag, value};
 use crate::access::password::PasswordSource;
-use crate::access::{self, security, tokens, users};
+use crate::access::{self, redis_password, security, tokens, users};
 use crate::arguments::Arguments;
 use crate::execute::Command;
 use crate::exit::Failure;
@@ -116,6 +116,14 @@ pub(super) const COMMANDS: &[Spec] = &[
         help: SECURITY_HELP,
     },
     Spec {
+        name: "security password",
+        usage: "",
+        summary: "give Redis clients one password, like requirepass",
+        options: &[PASSWORD_STDIN, flag("require-tls"), YES],
+        parse: set_redis_password,
+        help: SECURITY_HELP,
+    },
+    Spec {
         name: "security open",
         usage: "",
         summary: "let anybody in again, after a question",
@@ -142,6 +150,18 @@ fn close(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.none()?;
     let (allows_plain, is_forced, yes) = (given.has("allow-plain"), given.has("force"), given.has("yes"));
     Ok(Command::change(move |store, out| security::close(store, out, allows_plain, (is_forced, yes))))
+}
+
+fn set_redis_password(given: &Arguments<'_>) -> Result<Command, Failure> {
+    if !given.words.is_empty() {
+        let text = "the password is no argument, which others could see: type it when asked, or use --password-stdin";
+        return Err(Failure::usage_of("security", text));
+    }
+    let source =
+        if given.has(PASSWORD_STDIN.long) { PasswordSource::Stdin } else { PasswordSource::Terminal };
+    let options =
+        redis_password::Options { source, allows_plain: !given.has("require-tls"), yes: given.has("yes") };
+    Ok(Command::change(move |store, out| redis_password::run(store, out, options)))
 }
 
 fn open(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -330,6 +350,7 @@ Give it to gtstore in GTSTORE_TOKEN, to HTTP as a Bearer token, and to Redis as 
 const SECURITY_HELP: &str = "\
 gtstore security status
 gtstore security close [--allow-plain] [--yes] [--force]
+gtstore security password [--password-stdin] [--require-tls] [--yes]
 gtstore security open [--yes]
 gtstore security audit KEYSPACE... | --none
 
@@ -344,6 +365,11 @@ logins, and run 'close'. 'status' shows the nodes and clients that are not ready
 'close' lists the clients that it would cut off while they read or write keys, and asks; -y, --yes
 answers. It refuses while a node is away or has no certificate; --force locks such nodes and clients
 out. With --allow-plain clients must log in, but need no TLS, as behind a proxy that terminates TLS.
+
+'password' does what requirepass does in Redis, in a cluster whose servers run with --tls. It asks
+for a password, or with --password-stdin reads one line, and gives it to the user 'default'. If that
+is new, it may read and write all keys, and run scripts. Then the command does 'close --allow-plain',
+so passwords and data may cross the network unencrypted. With --require-tls it does 'close'.
 
 'open' goes back to mixed, after a question that -y, --yes answers. Servers may then start
 without --tls.

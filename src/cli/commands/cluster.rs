@@ -206,10 +206,10 @@ without_quorum, unwritable], each of the last four with sectors and keyspaces. T
 say which keys are refused are not_serving, split, no_quorum, no_majority and no_writes. The
 others are node, learners, given_up, manager, manager_cut_off, manager_disk, standby, sealed,
 shared_address, short, lost, disk, disk_stalled, hints, hints_dropped, unreaped, damaged,
-memory_low, memory, refilling, overloaded, in_doubt, distance, clock, certificate, shared_hosts
-and few_hosts. given_up, no_quorum, no_majority, no_writes, short, lost, shared_hosts and
-few_hosts count sectors. There may be two of no_quorum, for the sectors with refused keys and for
-those where other nodes stand in: their sum is without_quorum.
+memory_low, memory, crowded, refilling, overloaded, in_doubt, distance, clock, certificate,
+shared_hosts and few_hosts. given_up, no_quorum, no_majority, no_writes, short, lost, shared_hosts
+and few_hosts count sectors. There may be two of no_quorum, for the sectors with refused keys and
+for those where other nodes stand in: their sum is without_quorum.
 -o plain: kind, node, count, text of each finding; nothing where all is well.
 ";
 

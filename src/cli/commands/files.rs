@@ -4,17 +4,32 @@ use super::{KEYSPACE, Opt, R, STRICT, Spec, TTL, W, flag, value};
 use crate::arguments::Arguments;
 use crate::execute::{Command, Prints, Stdin};
 use crate::exit::Failure;
+use crate::files::live::{self, Address, Live, Prior};
 use crate::files::{export, import};
 use crate::options::{Choices, Databases, Export, FileFormat, Import};
 
 const FORMAT: Opt = value("format");
 pub(super) const QUIET: Opt = flag("quiet").or("q");
+/// The options of `import` that only a running Redis has, and those that only files have.
+const OF_URL: [&str; 4] = ["follow", "flush", "skip-unfit", "source-tls"];
+const OF_FILES: [&str; 10] = [
+    "format",
+    "key",
+    "value",
+    "row",
+    "encoding",
+    "separator",
+    "header",
+    "no-header",
+    "merge-databases",
+    "ttl",
+];
 
 pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "import",
-        usage: "FILE|-...",
-        summary: "write the keys of JSON, CSV, dumps or settings",
+        usage: "FILE|-|URL...",
+        summary: "write the keys of JSON, CSV, dumps or a Redis",
         options: &[
             KEYSPACE,
             STRICT,
@@ -33,6 +48,10 @@ pub(super) const COMMANDS: &[Spec] = &[
             flag("no-header"),
             value("database"),
             flag("merge-databases"),
+            flag("follow"),
+            flag("flush"),
+            flag("skip-unfit"),
+            value("source-tls"),
         ],
         parse: import,
         help: IMPORT_HELP,
@@ -49,6 +68,12 @@ pub(super) const COMMANDS: &[Spec] = &[
 
 fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
     let files = given.some()?.to_vec();
+    if files.iter().any(|file| Address::is_meant(file)) {
+        return import_live(given);
+    }
+    if let Some(option) = OF_URL.into_iter().find(|option| given.has(option)) {
+        return Err(Failure::usage_of("import", &format!("--{option} goes with a URL such as redis://HOST")));
+    }
     given.at_most_one(&["header", "no-header"])?;
     given.at_most_one(&["value", "row"])?;
     given.at_most_one(&["database", "merge-databases"])?;
@@ -79,6 +104,39 @@ fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
     Ok(Command { stdin, ..command })
 }
 
+fn import_live(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let wrong = |text: &str| Failure::usage_of("import", text);
+    let [url] = given
+        .exactly()
+        .map_err(|_| wrong("a running Redis is imported alone, without other URLs or files"))?;
+    if let Some(option) = OF_FILES.into_iter().find(|option| given.has(option)) {
+        return Err(wrong(&format!("--{option} goes with files, and not with a running Redis")));
+    }
+    given.at_most_one(&["dry-run", "follow"])?;
+    let (address, tls_dir) = (Address::parse(&url).map_err(|why| wrong(&why))?, given.text("source-tls"));
+    if tls_dir.is_some() && !address.is_tls {
+        return Err(wrong("--source-tls goes with a URL that begins with rediss://"));
+    }
+    let database = match given.value("database", "the number of a Redis database, or all")? {
+        Some(Databases::One(database)) => Some(database),
+        Some(Databases::Each | Databases::Merged | Databases::Unsaid) => None,
+        None => address.database,
+    };
+    let follows = given.has("follow");
+    let prior = match given.has("flush") {
+        true => Prior::Deleted,
+        false if follows => Prior::Refused,
+        false => Prior::Kept,
+    };
+    let (tls_dir, skips_unfit, is_quiet) =
+        (tls_dir.map(Into::into), given.has("skip-unfit"), given.has("quiet"));
+    let asked = Live { address, tls_dir, database, follows, prior, skips_unfit, is_quiet };
+    Ok(match given.has("dry-run") {
+        true => Command::alone(Prints::Data, move |_, out| live::dry_run(out, &asked)),
+        false => Command::change(move |store, out| live::import(store.options(), out, &asked)),
+    })
+}
+
 fn separator(text: &str) -> Result<u8, Failure> {
     match text.as_bytes() {
         b"tab" | b"\\t" => Ok(b'\t'),
@@ -89,7 +147,7 @@ fn separator(text: &str) -> Result<u8, Failure> {
 
 fn export(given: &Arguments<'_>) -> Result<Command, Failure> {
     let [file] = given.exactly()?;
-    let format = given.value("format", "jsonl, json-array, tsv or csv")?;
+    let format = given.value("format", "jsonl, json-array, tsv, csv, rdb or valkey")?;
     let prefix = given.text("prefix").unwrap_or_default();
     let asked = Export { file, format, prefix, is_raw: given.has("raw"), is_quiet: given.has("quiet") };
     Ok(Command::data(move |store, out| export::export(store, out, &asked)))
@@ -97,6 +155,7 @@ fn export(given: &Arguments<'_>) -> Result<Command, Failure> {
 
 const IMPORT_HELP: &str = "\
 gtstore import FILE|-... [--dry-run] [--key NAME] [--value NAME | --row]
+gtstore import redis://[[USER:]PASSWORD@]HOST[:PORT] [--follow] [--dry-run]
 
 Writes the keys of files, many at a time. The content decides what a file is taken for, and a
 line on standard error says it. A file may be compressed with gzip or zstd, and in UTF-8,
@@ -132,6 +191,10 @@ Options:
   --merge-databases
                     put all into one keyspace, where equal keys replace each other
   --ttl SPAN        the TTL of records that have none
+  --follow          after copying a running Redis, apply its changes until Ctrl-C
+  --flush           first delete all keys of the keyspaces that a running Redis goes into
+  --skip-unfit      import a running Redis although some of it does not fit
+  --source-tls DIR  for rediss://: ca.pem, and cert.pem and key.pem if it asks for them
   -q, --quiet       no progress, and no line about the format
 
 A file that is not understood is refused with exit code 2, and nothing of it is stored. Only a
@@ -149,6 +212,13 @@ Redis collections and streams, from an export or a dump.rdb, need a strong keysp
 replaces its key and counts as one value. A large one is written in slices: if the import is
 interrupted, repeat it.
 
+A running Redis or Valkey is copied as a replica would, each database into its redis-N. The
+password may be in REDISCLI_AUTH, and rediss:// means TLS. Its snapshot goes to a temporary
+file in TMPDIR. Before anything is written, the import names the commands, modules and keys
+that would not work or fit here; --dry-run does only that. --follow needs Redis 7.0 and empty
+keyspaces. It shows its lag, and resumes after a broken connection. To switch, stop the
+writers and then press Ctrl-C or send SIGTERM: exit code 0 says that all is copied.
+
 In an 'lww' keyspace a record replaces what is there, and of two with one key the later one
 wins. In a 'siblings' keyspace records with one key are its concurrent values, and a value that
 the key has is not written again. The last line counts the values that were written, failed,
@@ -158,21 +228,27 @@ more time, as with --timeout-ms 10000.
 
   gtstore import people.csv --key id --value name --dry-run
   gtstore import dump.rdb --database all
+  gtstore import redis://10.0.0.5 --follow
   consul kv export | gtstore import -
   dpkg-query -W -f='${Package}\\t${Version}\\n' | gtstore import -
 ";
 
 const EXPORT_HELP: &str = "\
-gtstore export FILE|- [--prefix PREFIX] [--format jsonl|json-array|tsv|csv]
+gtstore export FILE|- [--prefix PREFIX]
+               [--format jsonl|json-array|tsv|csv|rdb|valkey]
 
 Writes every key of the keyspace, or those that begin with a prefix, each read by quorum. The
-name tells the format: .csv, .tsv (also .tab and .txt), and otherwise JSON Lines. With .gz or
-.zst after that, the file is compressed. Keys written meanwhile may be in it or not. Concurrent
-values are written as several records. tsv cannot carry TTLs, and says how many are lost;
-csv cannot carry bytes that are not UTF-8, and fails at them.
+name tells the format: .csv, .tsv (also .tab and .txt), .rdb, and otherwise JSON Lines. With
+.gz or .zst after that, the file is compressed. Keys written meanwhile may be in it or not.
+Concurrent values are written as several records. tsv cannot carry TTLs, and says how many are
+lost; csv cannot carry bytes that are not UTF-8, and fails at them.
 
-Redis collections and streams need JSON. A large one is read in slices, each a
-record, so one that changes meanwhile is no snapshot.
+Redis collections and streams need JSON or rdb. A large one is read in slices, so one that
+changes meanwhile is no snapshot.
+
+rdb is a dump.rdb that Redis 7.0 and later, and Valkey, can load. Without -k it has every
+database redis-N. If fields of hashes expire, it needs Redis 7.4; --format valkey then writes
+one for Valkey 9.
 
 A cell that a spreadsheet would run as a formula, such as =1+1, is written so that it stays
 text: '=1+1 in csv, \\x3d1+1 in tsv. Numbers stay as they are, and import gives back the same
@@ -191,4 +267,5 @@ The count goes to standard error; -q or --quiet leaves it out, and the progress.
 
   gtstore export all.jsonl.zst
   gtstore export users.csv --prefix user:
+  gtstore export dump.rdb
 ";

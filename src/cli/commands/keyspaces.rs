@@ -6,7 +6,7 @@ use crate::cluster::{keyspace, loss};
 use crate::execute::Command;
 use crate::exit::Failure;
 use gtstore_protocol::limits::REPLICAS_MAX;
-use gtstore_protocol::ring::{Durability, LimitsChoice, SettingsChoice};
+use gtstore_protocol::ring::{Durability, LimitsChoice, Placement, SettingsChoice};
 use gtstore_protocol::types::Epoch;
 
 /// The options of `keyspace create`, which are all options of `keyspace set` except the last.
@@ -21,6 +21,7 @@ const CHANGES: &[Opt] = &[
     value("max-bytes"),
     value("when-full"),
     value("max-value-bytes"),
+    value("placement"),
     flag("no-wait"),
 ];
 
@@ -44,7 +45,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "keyspace set",
         usage: "NAME",
-        summary: "change its N, R, W, durability or limits",
+        summary: "change its N, R, W, durability, placement or limits",
         options: CHANGES,
         parse: set,
         help: KEYSPACE_HELP,
@@ -95,18 +96,38 @@ fn create(given: &Arguments<'_>) -> Result<Command, Failure> {
             "a strong keyspace needs the disk: --durability sync or os",
         ));
     }
-    Ok(Command::change(move |store, out| keyspace::create(store, out, &name, choice, limits)))
+    let placement = placement(given)?;
+    if placement == Some(Placement::Together) && !choice.strong {
+        return Err(Failure::usage_of(
+            "keyspace",
+            "only a strong keyspace can be kept together: add --strong",
+        ));
+    }
+    Ok(Command::change(move |store, out| keyspace::create(store, out, &name, (choice, limits), placement)))
 }
 
 fn set(given: &Arguments<'_>) -> Result<Command, Failure> {
     let ([name], choice, limits) = (given.exactly()?, choice(given)?, limits(given)?);
-    if choice == SettingsChoice::default() && limits == LimitsChoice::default() {
-        let text = "say what to change: --n, --r, --w, --durability or a limit such as --max-bytes";
-        return Err(Failure::usage_of("keyspace", text));
-    }
     given.within("n", "copies", REPLICAS_MAX as u8)?;
     let waits = !given.has("no-wait");
-    Ok(Command::change(move |store, out| keyspace::set(store, out, &name, (choice, limits), waits)))
+    match (placement(given)?, (choice, limits) != Default::default()) {
+        (None, true) => {
+            Ok(Command::change(move |store, out| keyspace::set(store, out, &name, (choice, limits), waits)))
+        }
+        (Some(placement), false) => {
+            Ok(Command::change(move |store, out| keyspace::place(store, out, &name, placement, waits)))
+        }
+        (Some(_), true) => Err(Failure::usage_of("keyspace", "change the placement in a command of its own")),
+        (None, false) => {
+            let text =
+                "say what to change: --n, --r, --w, --durability, --placement or a limit such as --max-bytes";
+            Err(Failure::usage_of("keyspace", text))
+        }
+    }
+}
+
+fn placement(given: &Arguments<'_>) -> Result<Option<Placement>, Failure> {
+    given.value("placement", "together or spread")
 }
 
 /// R and W are checked against N later, since N comes from the cluster.
@@ -138,10 +159,12 @@ fn limits(given: &Arguments<'_>) -> Result<LimitsChoice, Failure> {
 const KEYSPACE_HELP: &str = "\
 gtstore keyspace create NAME [--n N --r R --w W --conflict lww|siblings
                               --durability sync|os|memory] [LIMITS]
-gtstore keyspace create NAME --strong [--n N --durability sync|os] [LIMITS]
+gtstore keyspace create NAME --strong [--n N --durability sync|os
+                                       --placement together|spread] [LIMITS]
 gtstore keyspace list
 gtstore keyspace set NAME [--r R --w W --durability sync|os] [LIMITS]
 gtstore keyspace set NAME --n N [--r R --w W] [--no-wait]
+gtstore keyspace set NAME --placement together|spread [--no-wait]
 gtstore keyspace rename NAME NEW
 gtstore keyspace delete NAME [--yes]
 
@@ -153,6 +176,11 @@ there with other settings: exit code 6, and it stays as it is. All but 'list' ne
 
 With --strong its keys are linearizable, and it has conditional writes, cas, incr, append, ttl,
 expire, persist and lock. A key is then available only while a majority of its owners is.
+
+A strong keyspace that is together has all its keys on one set of N nodes, so that commands on
+several keys take one round. One that is spread can use all nodes. Redis databases are together,
+and other keyspaces spread, unless you choose otherwise. 'set --placement' moves the keys while
+they are served, and needs all nodes. 'gtstore cluster cancel' calls it off.
 
 LIMITS:
   --max-bytes SIZE          bound on one copy of its keys and values, such as 2GiB; 0 for none

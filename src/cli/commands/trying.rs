@@ -26,8 +26,13 @@ pub(super) const COMMANDS: &[Spec] = &[
             value("cache-bytes"),
             value("http-host"),
             value("http-origin"),
+            value("sentinel"),
+            value("redis-sentinel"),
+            value("redis-cluster"),
+            value("redis-placement"),
             flag("any-ports"),
             flag("secure"),
+            flag("redis-password"),
             flag("no-shell"),
             value("words"),
         ],
@@ -81,9 +86,15 @@ fn dev(given: &Arguments<'_>) -> Result<Command, Failure> {
         profile: given.value("profile", "default or gtstore")?,
         data_dir: given.text("data-dir"),
         any_ports: given.has("any-ports"),
-        secure: given.has("secure"),
+        secure: given.has("secure") || given.has("redis-password"),
+        sets_redis_password: given.has("redis-password"),
         cache_bytes,
         http_args: ["http-host", "http-origin"].into_iter().filter_map(as_typed).collect(),
+        redis_args: ["redis-sentinel", "redis-cluster", "redis-placement"]
+            .into_iter()
+            .filter_map(as_typed)
+            .collect(),
+        sentinel: given.text("sentinel").filter(|addr| addr != "off"),
         shell: !given.has("no-shell"),
         vocabulary: vocabulary(given)?,
     })))
@@ -176,6 +187,8 @@ Options
                        found here. Without it everything is deleted at the end
   --secure             a secure cluster: TLS everywhere, and nobody gets in without a login. Its
                        certificates are in tls/, and the prompt logs in as admin
+  --redis-password     like --secure, but Redis clients need only a password, and no TLS. It is
+                       asked for, or is the first line of standard input
   --profile default|gtstore
                        limits of keys and values: the usual ones, or 20 and 1000 bytes. Like --rep
                        it cannot be changed once the cluster exists
@@ -185,6 +198,15 @@ Options
                        separated by commas, as behind a proxy
   --http-origin URLS   origins whose pages may use the HTTP API, as http://localhost:3000, separated
                        by commas
+  --sentinel HOST[:PORT]
+                       give each node a port that is only a sentinel, as 127.0.0.1: from PORT on, or
+                       from 26379. The Redis ports answer Sentinel's clients anyway
+  --redis-sentinel NAMES|off
+                       the names by which those ask for their master; mymaster if not given
+  --redis-cluster on|off
+                       with off, each node is a plain Redis in every answer
+  --redis-placement together|spread
+                       whether each Redis database stays on one set of nodes; together if not given
   --any-ports          let the system choose all ports: for several clusters, and for tests
   --no-shell           no prompt: run until Ctrl-C or SIGTERM
   --words sharded      another vocabulary for the prompt; see 'gtstore help shell'
@@ -198,7 +220,8 @@ enough copies on them. 'restart node-N' tries again, by the directory's name. No
 in the directories of nodes that have left or were evicted.
 
 -o json prints one line when ready: manager, managers, page, data_dir, nodes[id, addr, pid, http,
-redis], failed (directories whose node did not start), missing (members that are not here), former
-(directories of nodes that have left or were evicted), tls (the directory of admin's certificate).
+redis, sentinel], failed (directories whose node did not start), missing (members that are not
+here), former (directories of nodes that have left or were evicted), tls (the directory of admin's
+certificate).
 ",
 );

@@ -3,7 +3,9 @@
 use super::found::Found;
 use super::group::{self, MANAGER, MANAGER_PORT};
 use super::ports::{self, ANY_PORT, Taken, preferred};
-use super::process::{Process, ask_to_stop, listening_addr, page_addr, page_url, ready_node, redis_addr};
+use super::process::{
+    Process, ask_to_stop, listening_addr, page_addr, page_url, ready_node, redis_addr, sentinel_addr,
+};
 use super::secure::Secure;
 use super::watch::Watch;
 use crate::exit::{Exit, Failure};
@@ -37,6 +39,8 @@ pub(super) struct Server {
     pub(super) page: String,
     /// Where a node answers the Redis protocol, once it has started.
     pub(super) redis: Option<String>,
+    /// Where a node answers only as a sentinel, if it does. Before its first start, the address that it is asked for.
+    pub(super) sentinel: Option<String>,
 }
 
 /// The managers and the nodes of a dev cluster.
@@ -55,6 +59,8 @@ pub(crate) struct DevCluster {
     pub(super) managers: Vec<Server>,
     /// Arguments common to all nodes.
     node_args: Vec<String>,
+    /// The value of `--sentinel`.
+    sentinel: Option<String>,
     pub(super) found: Found,
     /// The storage nodes, ordered by directory number.
     pub(super) nodes: Vec<Server>,
@@ -108,6 +114,7 @@ impl DevCluster {
 
         let mut node_args = options.http_args.clone();
         node_args.extend(options.cache_bytes.iter().map(|size| format!("--cache-bytes={size}")));
+        node_args.extend(options.redis_args.iter().cloned());
         node_args.push("--allow-fault-injection".to_owned());
         let usual = [0].iter().chain(&found.numbers).map(|&number| MANAGER_PORT.saturating_add(number));
         let any_ports = options.any_ports || ports::tell_taken(usual) == Taken::ByCluster;
@@ -123,6 +130,7 @@ impl DevCluster {
             any_ports,
             secure,
             node_args,
+            sentinel: options.sentinel.clone(),
             found,
             nodes: Vec::new(),
             failed: Vec::new(),
@@ -258,7 +266,8 @@ impl DevCluster {
         args.extend(self.node_args.iter().cloned());
         args.extend(self.secure.as_ref().map(|secure| secure.node_arg(&name)));
         let process = Process::new(&self.executable, &self.dir, &name, "gtstore-storage", args);
-        self.nodes.push(Server::new(process));
+        let sentinel = self.sentinel.as_deref().map(|first| ports::nth(first, number));
+        self.nodes.push(Server { sentinel, ..Server::new(process) });
         let at = self.nodes.len() - 1;
         self.certify(&name)?;
         let listen = self.listen(MANAGER_PORT.saturating_add(number));
@@ -323,7 +332,15 @@ impl DevCluster {
 
 impl Server {
     fn new(process: Process) -> Self {
-        Self { process, id: 0, is_pinned: false, addr: String::new(), page: String::new(), redis: None }
+        Self {
+            process,
+            id: 0,
+            is_pinned: false,
+            addr: String::new(),
+            page: String::new(),
+            redis: None,
+            sentinel: None,
+        }
     }
 
     /// A manager for each of a group's addresses, or a single one if there are none.
@@ -357,17 +374,23 @@ impl Server {
     /// reconnect. If a port is taken, or the previous process still locks the directory, it is retried once on ports
     /// chosen by the OS.
     fn start(&mut self, listen: &str, watch: &mut Watch, stopping: &AtomicBool) -> Result<(), Failure> {
-        let (mut page, mut addr, is_node) = (None, None, !self.process.name.starts_with(MANAGER));
+        let (mut page, mut addr, mut sentinel) = (None, None, None);
+        let is_node = !self.process.name.starts_with(MANAGER);
         let mut hear = |line: &str| {
             page = page_url(line).or(page.take());
             addr = listening_addr(line).or(addr.take());
+            sentinel = sentinel_addr(line).or(sentinel.take());
             // A node prints its Redis address after its listening address, so wait for that line too.
             let redis = if is_node { Some(redis_addr(line)?) } else { None };
             Some((addr.take()?, redis))
         };
         // Ctrl-C at the prompt does not end this short wait, which learns the addresses.
         let is_stopping = || stopping.load(Ordering::Relaxed);
-        let kept = [("--http", page_addr(&self.page)), ("--redis", self.redis.as_deref())];
+        let kept = [
+            ("--http", page_addr(&self.page)),
+            ("--redis", self.redis.as_deref()),
+            ("--sentinel", self.sentinel.as_deref()),
+        ];
         let kept: Vec<_> = kept.into_iter().filter_map(|(option, addr)| Some([option, addr?])).collect();
         watch.began(self.process.start(listen, &kept)?);
         let mut heard = self.process.wait_for(&mut hear, is_stopping);
@@ -378,11 +401,12 @@ impl Server {
         }
         if heard.as_ref().is_err_and(|failure| says_taken(&failure.text)) && !is_stopping() {
             std::thread::sleep(LET_GO);
-            watch.began(self.process.start(if self.is_pinned { listen } else { ANY_PORT }, &[])?);
+            let any = Vec::from_iter(self.sentinel.is_some().then_some(["--sentinel", ANY_PORT]));
+            watch.began(self.process.start(if self.is_pinned { listen } else { ANY_PORT }, &any)?);
             heard = self.process.wait_for(&mut hear, is_stopping);
         }
         (self.addr, self.redis) = heard?;
-        self.page = page.unwrap_or_default();
+        (self.page, self.sentinel) = (page.unwrap_or_default(), sentinel);
         Ok(())
     }
 }

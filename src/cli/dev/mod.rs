@@ -27,6 +27,8 @@ use super::output::{Output, cell, object, table_sparing};
 use super::repl::{self, LocalCluster};
 use super::screen::Wrapped;
 use super::stdout::Messages;
+use crate::access::password::PasswordSource;
+use crate::access::redis_password;
 use crate::ask::{ask_one, ask_status};
 use cluster::Server;
 use gtstore_admin::survey;
@@ -57,7 +59,7 @@ const READY_POLL: Duration = Duration::from_millis(50);
 pub(crate) fn run(globals: &Globals, options: &DevOptions, out: &mut dyn Write) -> CommandResult {
     let cluster = Arc::new(Mutex::new(DevCluster::prepare(options)?));
     let _guard = StopGuard(Arc::clone(&cluster));
-    stop_on_signals(&cluster)?;
+    stop_on_signals(&cluster, options.shell)?;
     let result = start_and_serve(globals, options, out, &cluster);
     if cluster.is_stopping() {
         // The signal thread exits the process once all servers have stopped.
@@ -92,6 +94,11 @@ fn start_and_serve(
     let mut store =
         Store::open_with(StoreOptions { addrs: managers.clone(), ..globals.store.clone() }, login)?;
     let status = wait_ready(&mut store, cluster, &started)?;
+    if options.sets_redis_password {
+        let options =
+            redis_password::Options { source: PasswordSource::Stdin, allows_plain: true, yes: true };
+        redis_password::set(&mut store, options)?;
+    }
     if options.shell && std::io::stdin().is_terminal() {
         // From here on the cluster may hold data, which an accidental Ctrl-C must not delete.
         interrupt::catch()?;
@@ -104,7 +111,7 @@ fn start_and_serve(
             // On standard error, because standard output is a single line of JSON.
             say(exports(&lock(cluster)));
         }
-        Format::Table | Format::Plain => print_ready(&mut messages, &mut lock(cluster))?,
+        Format::Table | Format::Plain => print_ready(&mut messages, &mut lock(cluster), options)?,
     }
     messages.flush()?;
     missing::tell(&lock(cluster), &status);
@@ -146,14 +153,14 @@ fn lock(cluster: &SharedCluster) -> MutexGuard<'_, DevCluster> {
     cluster.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn stop_on_signals(cluster: &SharedCluster) -> CommandResult {
+fn stop_on_signals(cluster: &SharedCluster, has_shell: bool) -> CommandResult {
     // Under `nohup` SIGHUP stays ignored, so the cluster outlives its terminal.
     let mut signals = Signals::new(heeded(&[SIGINT, SIGTERM, SIGHUP]))?;
     gtstore_server::process::take_over(&[SIGINT, SIGTERM]);
     let cluster = Arc::clone(cluster);
     let stopping = Arc::clone(&lock(&cluster).stopping);
     std::thread::spawn(move || {
-        if signals.forever().any(|signal| signal != SIGINT || !interrupt::is_caught()) {
+        if signals.forever().any(|signal| signal != SIGINT || !(has_shell && interrupt::is_caught())) {
             // A program may be parsing standard output.
             say("Stopping ...");
             stopping.store(true, Ordering::Relaxed);
@@ -294,6 +301,7 @@ fn json_ready(cluster: &mut DevCluster, status: &ClusterStatus) -> serde_json::M
             ("pid", server.process.pid().into()),
             ("http", process::page_addr(&server.page).into()),
             ("redis", server.redis.clone().into()),
+            ("sentinel", server.sentinel.clone().into()),
         ])
     };
     let manager = |server: &mut Server| {
@@ -316,7 +324,7 @@ fn json_ready(cluster: &mut DevCluster, status: &ClusterStatus) -> serde_json::M
     ])
 }
 
-fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
+fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster, options: &DevOptions) -> CommandResult {
     let dir = cluster.dir.display().to_string();
     writeln!(out)?;
     print_processes(out, cluster)?;
@@ -324,10 +332,17 @@ fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResult {
     let redis = cluster.joined().find_map(|server| server.redis.as_ref());
     if let Some((addr, (_, port))) = redis.and_then(|addr| Some((addr, addr.rsplit_once(':')?))) {
         let login = cluster.secure.as_ref().map(|secure| {
+            if options.sets_redis_password {
+                return " --askpass".to_owned();
+            }
             let admin = secure.admin().display().to_string();
             format!(" --tls --cacert {admin}/ca.pem --cert {admin}/cert.pem --key {admin}/key.pem")
         });
         writeln!(out, "For Redis clients: {addr} (redis-cli -p {port}{})", login.unwrap_or_default())?;
+    }
+    let sentinels: Vec<&str> = cluster.joined().filter_map(|server| server.sentinel.as_deref()).collect();
+    if !sentinels.is_empty() {
+        writeln!(out, "For Sentinel's clients: {}", sentinels.join(", "))?;
     }
     if cluster.secure.is_some() {
         writeln!(

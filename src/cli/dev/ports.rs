@@ -45,6 +45,14 @@ pub(super) fn preferred(port: u16) -> String {
     Some(local(port)).filter(|addr| is_free(addr)).unwrap_or_else(|| ANY_PORT.to_owned())
 }
 
+/// The address of the node with this number, if node 1 has `first`. One without a port, or with port 0, suits them all.
+pub(super) fn nth(first: &str, number: u16) -> String {
+    match first.rsplit_once(':').map(|(host, port)| (host, port.parse::<u16>())) {
+        Some((host, Ok(port @ 1..))) => format!("{host}:{}", port.saturating_add(number.saturating_sub(1))),
+        Some(_) | None => first.to_owned(),
+    }
+}
+
 fn local(port: u16) -> String {
     format!("127.0.0.1:{port}")
 }
@@ -62,6 +70,12 @@ fn is_server(addr: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn nodes_count_up_from_a_given_port() {
+        let third = ["localhost:5000", "localhost:0", "localhost", "[::1]"].map(|first| nth(first, 3));
+        assert_eq!(third, ["localhost:5002", "localhost:0", "localhost", "[::1]"]);
+    }
 
     #[test]
     fn a_port_that_another_program_has_is_left_to_the_system() {

@@ -240,6 +240,11 @@ pub(super) fn redis_addr(line: &str) -> Option<String> {
     line.split_once(": Redis protocol at ").map(|(_, addr)| addr.trim().to_owned())
 }
 
+/// The address in `...: Sentinel at HOST:PORT`.
+pub(super) fn sentinel_addr(line: &str) -> Option<String> {
+    line.split_once(": Sentinel at ").map(|(_, addr)| addr.trim().to_owned())
+}
+
 /// The node in `gtstore-storage: node 3 of cluster ... ready on HOST:PORT`.
 pub(super) fn ready_node(line: &str) -> Option<u32> {
     let (_, rest) = line.split_once(": node ")?;

@@ -32,6 +32,11 @@ pub(super) fn keyspace_of(database: u64) -> String {
     format!("redis-{database}")
 }
 
+/// The database whose keyspace has this name.
+pub(super) fn database_of(keyspace: &str) -> Option<u64> {
+    keyspace.strip_prefix("redis-")?.parse().ok().filter(|&database| keyspace_of(database) == keyspace)
+}
+
 /// Adds a database to a set, unless that is already too large to be imported.
 pub(super) fn remember(databases: &mut BTreeSet<u64>, database: Option<u64>) {
     if databases.len() <= KEYSPACES_MAX {

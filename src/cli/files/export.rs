@@ -1,7 +1,8 @@
-//! `export`: the keys of a keyspace, each read by quorum, with a count at the end.
+//! `export`: the keys of a keyspace, or of all Redis databases, each read by quorum, with a count at the end.
 
 use super::FAILURES_TOLD;
 use super::collection::commands::{self, Found};
+use super::databases::{database_of, keyspace_of};
 use super::lifetime::Lifetime;
 use super::record::Slicer;
 use super::target::Target;
@@ -17,6 +18,7 @@ use gtstore_client::{Entry, Error, ErrorKind, ListedKey, Listing, Reason, Store}
 use gtstore_protocol::text::{counted, quoted};
 use gtstore_protocol::wire::client::{Objection, Rejection};
 use gtstore_server::console::say;
+use gtstore_values::rdb::Server;
 use std::io::{self, IsTerminal, Write};
 
 /// How many keys an export reads at once.
@@ -26,6 +28,8 @@ const COLLECTIONS_AT_ONCE: usize = 64;
 /// The error for a collection in a CSV or TSV export.
 const NO_COLLECTIONS: &str = "the key holds a Redis collection or stream, which csv and tsv cannot carry, \
                               or a string of over 1 MiB; use --format jsonl";
+/// The error for a key with siblings in a snapshot.
+const NO_SIBLINGS: &str = "the key has concurrent values, and Redis has one for a key; resolve them first";
 /// The export stops after this many consecutive keys without a quorum, since each further key would probably use
 /// up its whole timeout too. A single sector whose owners are down rarely has this many keys.
 const UNAVAILABLE_KEYS_MAX: u64 = 2 * IN_FLIGHT as u64;
@@ -39,6 +43,8 @@ struct Tally {
     expiring: usize,
     /// The number of rows in which a cell was escaped, so that a spreadsheet does not run it as a formula.
     formulas: u64,
+    /// The number of hashes in a snapshot that have expiring fields.
+    expiring_hashes: u64,
     failed: u64,
     /// The exit code of the first failed read.
     exit: Option<Exit>,
@@ -52,10 +58,12 @@ struct Tally {
 
 /// `export FILE|-`: the keys of the keyspace, in sector order.
 pub(crate) fn export(store: &mut Store, out: &mut Output<'_>, asked: &Export) -> CommandResult {
-    let style = writer::choose(asked)?;
+    let (style, chosen) = (writer::choose(asked)?, store.options().keyspace.clone());
     ask_settings(store)?;
     let mut progress = Progress::new("exporting", "keys", expected_keys(store, asked)?);
-    let listing = store.listing(&asked.prefix)?;
+    let listings = listings(store, style.0, &asked.prefix);
+    store.switch_keyspace(chosen.clone());
+    let listings = listings?;
     let mut target = Target::open(out, &asked.file)?;
     let is_file = target.is_file();
     if is_file {
@@ -64,10 +72,19 @@ pub(crate) fn export(store: &mut Store, out: &mut Output<'_>, asked: &Export) ->
         interrupt::catch()?;
     }
     let copied = Writer::new(target.writer(), style, asked.is_raw).and_then(|mut writer| {
-        let shown = (!asked.is_quiet).then_some(&mut progress);
-        let tally = store.insisting(|store| copy(store, listing, &mut writer, shown))?;
-        writer.finish().map(|formulas| Tally { formulas, ..tally })
+        let mut tally = Tally::default();
+        for (keyspace, listing) in listings {
+            if tally.gap.is_none() && !interrupt::is_raised() {
+                writer.select(database_of(&keyspace).unwrap_or(0));
+                store.switch_keyspace(keyspace);
+                let shown = (!asked.is_quiet).then_some(&mut progress);
+                tally = store.insisting(|store| copy(store, listing, &mut writer, tally, shown))?;
+            }
+        }
+        let expiring_hashes = writer.expiring_hashes();
+        writer.finish().map(|formulas| Tally { formulas, expiring_hashes, ..tally })
     });
+    store.switch_keyspace(chosen);
     progress.clear();
     let tally = match copied {
         Ok(tally) if interrupt::is_raised() => {
@@ -112,6 +129,28 @@ pub(crate) fn export(store: &mut Store, out: &mut Output<'_>, asked: &Export) ->
     Err(Failure::new(exit, format!("{why}{kept}; see `gtstore health`")))
 }
 
+/// Begins to list the keyspaces that are exported, and leaves the last one selected. A snapshot has all Redis
+/// databases, unless the user has named a keyspace.
+fn listings(store: &mut Store, form: Form, prefix: &str) -> Result<Vec<(String, Listing)>, Failure> {
+    let mut names = vec![store.options().keyspace.clone()];
+    if matches!(form, Form::Snapshot(_)) && names[0].is_empty() {
+        let mut databases = Vec::from_iter(store.keyspaces()?.iter().filter_map(|it| database_of(&it.name)));
+        databases.sort_unstable();
+        names = databases.into_iter().map(keyspace_of).collect();
+    }
+    if names.is_empty() {
+        return Err(Failure::usage_of(
+            "export",
+            "the cluster has no Redis database; name a keyspace with -k",
+        ));
+    }
+    let list = |name: String| {
+        store.switch_keyspace(name.clone());
+        Ok((name, store.listing(prefix)?))
+    };
+    names.into_iter().map(list).collect()
+}
+
 /// Asks before replacing a file with an empty export, which usually comes from a wrong keyspace or prefix. A script is
 /// not asked.
 fn confirm_emptying(file: &str) -> CommandResult {
@@ -139,9 +178,9 @@ fn copy(
     store: &mut Store,
     mut listing: Listing,
     writer: &mut Writer<impl Write>,
+    mut tally: Tally,
     mut progress: Option<&mut Progress>,
 ) -> io::Result<Tally> {
-    let mut tally = Tally::default();
     loop {
         let page = match listing.next_page(store) {
             Ok(Some(page)) => page,
@@ -184,6 +223,9 @@ fn copy_batch(
     let mut opened = Vec::new().into_iter();
     for (ListedKey { key, .. }, result) in batch.iter().zip(&results) {
         let copied = match result {
+            Ok(entry) if entry.values.len() > 1 && !writer.holds_siblings() => {
+                Err(Error::new(ErrorKind::Usage, NO_SIBLINGS))
+            }
             Ok(entry) => {
                 entry
                     .values
@@ -301,6 +343,13 @@ impl Tally {
                 "gtstore: tab-separated lines cannot carry the TTL of {}: what is imported from this file \
                  never expires; --format jsonl carries it",
                 counted(self.expiring as u64, "value")
+            ));
+        }
+        if form == Form::Snapshot(Server::Redis) && self.expiring_hashes > 0 {
+            say(format_args!(
+                "gtstore: fields expire in {} of the hashes, so this snapshot needs Redis 7.4 or later; \
+                 --format valkey writes one for Valkey 9",
+                self.expiring_hashes
             ));
         }
         if asked.is_quiet && self.is_whole() {

@@ -6,6 +6,7 @@ use super::databases::keyspace_of;
 use super::lifetime::Lifetime;
 use super::record::{Content, Place, Record};
 use crate::ask::settings_in;
+use crate::cluster::placement::gather_new;
 use crate::exit::{CommandResult, Exit, Failure, exit_of};
 use crate::limits::IMPORT_IN_FLIGHT;
 use ahash::AHashMap;
@@ -13,7 +14,8 @@ use bytes::Bytes;
 use gtstore_client::store::{IN_FLIGHT_BYTES, entry, written};
 use gtstore_client::{Call, CallId, Context, Error, ErrorKind, Item, Outcome, Store, Target};
 use gtstore_net::clock;
-use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings};
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings, Level, Table};
 use gtstore_protocol::text::quoted;
 use gtstore_protocol::wire::hello::EXPIRY_TIMES;
 use gtstore_server::console::say;
@@ -44,6 +46,7 @@ pub(super) struct Load<'a> {
     conflict: Conflict,
     /// Only a strong keyspace has collections.
     is_strong: bool,
+    level: Level,
     /// The position in the file of a collection of which some slices have been sent, and more are to follow.
     unfinished: Option<Place>,
     waiting: AHashMap<CallId, Waiting>,
@@ -88,6 +91,8 @@ enum Step {
     Looking { value: Vec<u8> },
     /// The put is in flight.
     Writing,
+    /// A SET is in flight, for a string that no put can carry.
+    Setting,
     /// A slice of a collection is in flight.
     Adding { offset: u64, has_more: bool },
 }
@@ -103,6 +108,16 @@ impl Tally {
     }
 }
 
+/// Creates the keyspace of a Redis database with a node's default settings.
+pub(super) fn create_database(store: &mut Store, table: &Table, database: u64) -> CommandResult {
+    let (name, settings) = (keyspace_of(database), KeyspaceSettings::strong(table.usual_n(), Durability::Os));
+    store.create_keyspace(&name, settings).map_err(|error| {
+        let text = format!("cannot create the keyspace {name} for database {database}: {error}");
+        Failure::new(exit_of(&error), text)
+    })?;
+    gather_new(store, &name, &name)
+}
+
 impl<'a> Load<'a> {
     /// Prepares to write to the store's current keyspace.
     pub(super) fn new(store: &'a mut Store) -> Result<Self, Failure> {
@@ -110,6 +125,7 @@ impl<'a> Load<'a> {
             store,
             conflict: Conflict::Lww,
             is_strong: false,
+            level: Level::OLDEST,
             unfinished: None,
             waiting: AHashMap::new(),
             keys: AHashMap::new(),
@@ -119,20 +135,14 @@ impl<'a> Load<'a> {
         load.read_settings().map(|()| load)
     }
 
-    /// Creates the keyspace of a Redis database with a node's default settings, unless it exists. Returns whether it
-    /// was created.
+    /// Creates the keyspace of a Redis database, unless it exists. Returns whether it was created.
     pub(super) fn provide(&mut self, database: u64, tally: &mut Tally) -> Result<bool, Failure> {
         self.drain(tally)?;
-        let (name, table) = (keyspace_of(database), self.store.table(Target::Any)?);
-        if table.keyspace(&name).is_some() {
+        let table = self.store.table(Target::Any)?;
+        if table.keyspace(&keyspace_of(database)).is_some() {
             return Ok(false);
         }
-        let created =
-            self.store.create_keyspace(&name, KeyspaceSettings::strong(table.usual_n(), Durability::Os));
-        created.map(|_| true).map_err(|error| {
-            let text = format!("cannot create the keyspace {name} for database {database}: {error}");
-            Failure::new(exit_of(&error), text)
-        })
+        create_database(self.store, &table, database).map(|()| true)
     }
 
     /// Writes later records to another keyspace, once those in flight have ended.
@@ -228,6 +238,7 @@ impl<'a> Load<'a> {
         }
         self.conflict = settings_in(&table, self.store.options())?.conflict;
         self.is_strong = table.keyspace(&self.store.options().keyspace).is_some_and(|(id, _)| id.is_strong());
+        self.level = table.level;
         Ok(())
     }
 
@@ -258,11 +269,19 @@ impl<'a> Load<'a> {
         self.silence.sent(waiting.place);
         self.keys.insert(waiting.key.clone(), None);
         let lifetime = waiting.lifetime.or(self.store.options().ttl_ms.map(Lifetime::For));
-        let call = self.store.submit(commands::write(self.store, &waiting.key, slice, lifetime));
+        let adds = commands::for_slice(&waiting.key, slice, lifetime, self.level);
+        let call = self.store.submit(commands::batch(self.store, &waiting.key, adds));
         self.waiting.insert(call, Waiting { step: Step::Adding { offset, has_more }, ..waiting });
     }
 
     fn put(&mut self, writing: Waiting, value: Vec<u8>, context: Option<Context>) {
+        if self.is_strong && (value.len() > VALUE_BYTES_MAX || writing.key.is_empty()) {
+            let lifetime = writing.lifetime.or(self.store.options().ttl_ms.map(Lifetime::For));
+            let set = commands::for_string(&writing.key, value.into(), lifetime);
+            let call = self.store.submit(commands::batch(self.store, &writing.key, [set]));
+            self.waiting.insert(call, Waiting { step: Step::Setting, ..writing });
+            return;
+        }
         let mut item = self.item(&writing.key, self.store.options().w);
         item.ttl_ms = match writing.lifetime {
             Some(until @ Lifetime::Until(at)) => {
@@ -302,6 +321,9 @@ impl<'a> Load<'a> {
                 Err(error) => Err(error),
             },
             Step::Writing => outcome.and_then(written).map(|_| tally.stored += 1 + waiting.replaced),
+            Step::Setting => {
+                outcome.and_then(commands::written).map(|()| tally.stored += 1 + waiting.replaced)
+            }
             Step::Adding { offset, has_more } => match outcome.and_then(commands::written) {
                 Ok(()) => {
                     tally.stored += u64::from(!has_more);

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! `read/detect.rs` chooses the format from the first bytes. A new format needs a file in `formats`, and a variant of
-//! `Plan` there.
+//! `Plan` there. `live` imports a running Redis.
 
 pub(super) mod collection;
 mod compression;
@@ -17,6 +17,7 @@ mod feed;
 mod formats;
 pub(super) mod import;
 mod lifetime;
+pub(super) mod live;
 mod load;
 mod read;
 mod record;

@@ -3,7 +3,7 @@
 use super::collection::{Element, Kind, Slice};
 use super::lifetime::Lifetime;
 use crate::limits::{SLICE_BYTES, SLICE_COMMAND_BYTES, SLICE_ELEMENTS_MAX, SLICE_STREAM_ELEMENTS_MAX};
-use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::limits::{KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX};
 use gtstore_protocol::text::{counted, quoted};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -90,14 +90,17 @@ impl Record {
             }
     }
 
-    fn within_limits(self) -> Parsed {
+    /// Checks the limits that hold in every keyspace. Only Redis has an empty key.
+    fn within_limits(self, is_from_redis: bool) -> Parsed {
         match (self.key.len(), &self.value) {
-            (0, _) => Err("the key is empty".to_owned()),
+            (0, _) if !is_from_redis => Err("the key is empty".to_owned()),
             (bytes, _) if bytes > KEY_BYTES_MAX => {
                 Err(format!("the key {} is longer than {KEY_BYTES_MAX} bytes", quoted(&self.key)))
             }
-            (_, Content::String(value)) if value.len() > VALUE_BYTES_MAX => Err(too_large(&self.key)),
-            (_, Content::Slice(slice)) if slice.elements.iter().any(|it| it.bytes() > VALUE_BYTES_MAX) => {
+            (_, Content::String(value)) if value.len() > LARGE_VALUE_BYTES_MAX => Err(too_large(&self.key)),
+            (_, Content::Slice(slice))
+                if slice.elements.iter().any(|it| it.bytes() > LARGE_VALUE_BYTES_MAX) =>
+            {
                 Err(element_too_large(&self.key))
             }
             (_, _) => Ok(self),
@@ -179,7 +182,7 @@ impl<'a> Sink<'a> {
 
     /// Takes a record. A collection fails once, at the first slice that is wrong or missing.
     pub(super) fn at(&mut self, place: Place, parsed: Parsed) -> io::Result<()> {
-        match parsed.and_then(Record::within_limits) {
+        match parsed.and_then(|record| record.within_limits(self.database.is_some())) {
             Ok(Record { key, value: Content::Slice(slice), lifetime }) => {
                 self.slice(place, key, slice, lifetime)
             }
@@ -270,12 +273,12 @@ pub(super) fn refusal_at(line: u64, why: impl Display) -> io::Error {
 
 /// Why a key's value cannot be stored.
 pub(super) fn too_large(key: &[u8]) -> String {
-    format!("the value of {} is longer than {VALUE_BYTES_MAX} bytes", quoted(key))
+    format!("the value of {} is longer than {LARGE_VALUE_BYTES_MAX} bytes", quoted(key))
 }
 
 /// Why a key's collection cannot be stored.
 pub(super) fn element_too_large(key: &[u8]) -> String {
-    format!("an element of {} is longer than {VALUE_BYTES_MAX} bytes", quoted(key))
+    format!("an element of {} is longer than {LARGE_VALUE_BYTES_MAX} bytes", quoted(key))
 }
 
 /// Names of columns or fields, for a message.

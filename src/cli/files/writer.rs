@@ -1,12 +1,14 @@
 //! Writes the records of an export in the format that the file's name or `--format` asks for.
 
 use super::compression::{Compression, Packer};
+use super::formats::rdb::Dump;
 use super::formats::{csv, json, tsv};
 use super::record::{Content, Record};
 use crate::exit::Failure;
 use crate::options::{Export, FileFormat};
 use gtstore_protocol::text::write_json_line;
 use gtstore_protocol::types::WallMs;
+use gtstore_values::rdb::Server;
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -15,7 +17,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 /// Extensions of compressed files and archives that are not written.
 const OTHER_PACKINGS: [&str; 8] = ["xz", "bz2", "lz4", "br", "zip", "7z", "tar", "tgz"];
 /// Extensions of formats that are neither written nor read as text.
-const OTHER_FORMATS: [&str; 9] = ["xlsx", "xls", "ods", "xml", "html", "parquet", "rdb", "sql", "sqlite"];
+const OTHER_FORMATS: [&str; 8] = ["xlsx", "xls", "ods", "xml", "html", "parquet", "sql", "sqlite"];
 
 /// The formats that are written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,12 +26,16 @@ pub(super) enum Form {
     JsonArray,
     Tabs,
     Csv,
+    /// A `dump.rdb` for this server.
+    Snapshot(Server),
 }
 
 /// An export's content, being written.
 pub(super) struct Writer<W: Write> {
     out: Packer<W>,
     form: Form,
+    /// The state of a snapshot; `None` in other forms.
+    dump: Option<Dump>,
     buffer: Vec<u8>,
     is_first: bool,
     /// Whether cells that a spreadsheet would run are left as they are.
@@ -55,14 +61,19 @@ pub(super) fn choose(asked: &Export) -> Result<(Form, Option<Compression>), Fail
         Some(FileFormat::JsonArray) => Form::JsonArray,
         Some(FileFormat::Tabs) => Form::Tabs,
         Some(FileFormat::Csv) => Form::Csv,
-        None
-        | Some(FileFormat::JsonObject | FileFormat::RawTabs | FileFormat::Redis | FileFormat::Settings(_)) => {
+        Some(FileFormat::Redis) => Form::Snapshot(Server::Redis),
+        Some(FileFormat::Valkey) => Form::Snapshot(Server::Valkey),
+        None | Some(FileFormat::JsonObject | FileFormat::RawTabs | FileFormat::Settings(_)) => {
             let what = asked.format.map_or(format!("a .{extension} file"), |_| "that format".to_owned());
-            return refuse(format!("export cannot write {what}: use --format jsonl, json-array, tsv or csv"));
+            return refuse(format!(
+                "export cannot write {what}: use --format jsonl, json-array, tsv, csv, rdb or valkey"
+            ));
         }
     };
     if asked.is_raw && !matches!(form, Form::Csv | Form::Tabs) {
-        return refuse("--raw goes with csv and tsv; JSON is always written as it is".to_owned());
+        return refuse(
+            "--raw goes with csv and tsv; other formats are always written as they are".to_owned(),
+        );
     }
     Ok((form, compression))
 }
@@ -73,23 +84,50 @@ impl<W: Write> Writer<W> {
         (form, compression): (Form, Option<Compression>),
         is_raw: bool,
     ) -> io::Result<Self> {
-        let mut buffer = Vec::new();
+        let (mut buffer, mut dump) = (Vec::new(), None);
         match form {
+            Form::Snapshot(server) => dump = Some(Dump::begin(server, &mut buffer)),
             Form::JsonArray => buffer.push(b'['),
             Form::Csv => csv::write_header(&mut buffer)?,
             Form::JsonLines | Form::Tabs => {}
         }
-        Ok(Self { out: Packer::new(out, compression), form, buffer, is_first: true, is_raw, formulas: 0 })
+        Ok(Self {
+            out: Packer::new(out, compression),
+            form,
+            dump,
+            buffer,
+            is_first: true,
+            is_raw,
+            formulas: 0,
+        })
     }
 
     pub(super) fn holds_collections(&self) -> bool {
-        matches!(self.form, Form::JsonLines | Form::JsonArray)
+        !matches!(self.form, Form::Tabs | Form::Csv)
+    }
+
+    /// Whether a key may have several values.
+    pub(super) fn holds_siblings(&self) -> bool {
+        self.dump.is_none()
+    }
+
+    /// How many hashes of a snapshot have expiring fields.
+    pub(super) fn expiring_hashes(&self) -> u64 {
+        self.dump.as_ref().map_or(0, |dump| dump.expiring_hashes)
+    }
+
+    /// Says to which Redis database the next keys of a snapshot belong.
+    pub(super) fn select(&mut self, database: u64) {
+        self.dump.iter_mut().for_each(|dump| dump.select(database, &mut self.buffer));
     }
 
     pub(super) fn write(&mut self, key: &[u8], value: &[u8], expiry: Option<WallMs>) -> io::Result<()> {
         let (buffer, is_raw) = (&mut self.buffer, self.is_raw);
         match self.form {
             Form::JsonLines | Form::JsonArray => self.json(|out| write_json_line(out, key, value, expiry))?,
+            Form::Snapshot(_) => {
+                self.dump.iter_mut().for_each(|dump| dump.string(key, value, expiry, buffer));
+            }
             Form::Tabs => self.formulas += u64::from(tsv::write_line(buffer, key, value, is_raw)?),
             Form::Csv => self.formulas += u64::from(csv::write_row(buffer, (key, value, expiry), is_raw)?),
         }
@@ -102,7 +140,10 @@ impl<W: Write> Writer<W> {
         match value {
             Content::String(value) => self.write(key, value, expiry),
             Content::Slice(slice) => {
-                self.json(|out| json::collection::write_line(out, key, slice, expiry))?;
+                match &mut self.dump {
+                    Some(dump) => dump.slice(key, slice, expiry, &mut self.buffer),
+                    None => self.json(|out| json::collection::write_line(out, key, slice, expiry))?,
+                }
                 self.flush_if_full()
             }
         }
@@ -132,6 +173,9 @@ impl<W: Write> Writer<W> {
     pub(super) fn finish(mut self) -> io::Result<u64> {
         if self.form == Form::JsonArray {
             self.buffer.extend_from_slice(b"\n]\n");
+        }
+        if let Some(dump) = self.dump.take() {
+            dump.finish(&mut self.buffer);
         }
         self.out.write(&self.buffer)?;
         self.out.finish().map(|()| self.formulas)

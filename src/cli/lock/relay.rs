@@ -72,8 +72,9 @@ mod tests {
     use super::*;
     use signal_hook::consts::{SIGHUP, SIGTERM};
 
-    /// Returns the signals that the relay forwards. An event is a time in milliseconds and a signal number, which is
-    /// negative if the witness process received the signal.
+    /// Returns the signals that the relay forwards. An event is a time in milliseconds and a signal number. A positive
+    /// number is a signal that the supervisor caught. A negative one is a signal that the supervised command received
+    /// directly.
     fn passed_on(events: &[(u64, i32)]) -> Vec<i32> {
         let (mut relay, start, mut passed) = (Relay::default(), Instant::now(), Vec::new());
         for &(ms, signal) in events {

@@ -126,7 +126,8 @@ pub(super) fn parent_of(pid: Pid) -> Option<i32> {
     stat_field(pid, 1)?.parse().ok()
 }
 
-/// A process's group; `None` also if that lies outside this PID namespace, which `getpgid` of `rustix` cannot return.
+/// The id of a process's group; `None` if the process is gone, or if the group is outside this PID namespace. This
+/// reads `/proc`, because the kernel reports such a group as 0, which `getpgid` in `rustix` cannot represent.
 pub(super) fn group_of(pid: Pid) -> Option<Pid> {
     Pid::from_raw(stat_field(pid, 2)?.parse().ok()?)
 }

@@ -19,6 +19,7 @@ pub(crate) use promote::{Promote, promote};
 
 use crate::ask::{fitted, keyspace_name};
 use crate::certs::expiry::warn_of_expiry;
+use crate::cluster::placement::gather_new;
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::{interrupt, suggest};
 use gtstore_client::{Credentials, Durability, Error, KeyspaceSettings, Reason, Store, StoreOptions, Target};
@@ -29,6 +30,7 @@ use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::client::{Call, Item};
 use gtstore_protocol::limits::REQUEST_TTL_MS;
 use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::Placement;
 use gtstore_protocol::ring::{KeyspaceLimits, LimitsChoice, Table};
 use gtstore_protocol::types::KeyspaceId;
 use metrics::Metrics;
@@ -124,6 +126,9 @@ fn prepare(
     if there.keyspace(copy).is_none() {
         let settings = fitted(id, keyspace.settings, there.n);
         create(target, Item::new(copy, "?"), settings, limits_of_copy(&table, id)).map_err(at_target)?;
+        if table.placement_of(id) == Placement::Together {
+            gather_new(target, copy, copy)?;
+        }
     }
     if there.keyspace(RECORDS).is_none() {
         let settings = KeyspaceSettings::strong(there.usual_n(), Durability::Sync);

@@ -70,8 +70,10 @@ pub(crate) enum FileFormat {
     RawTabs,
     /// Cells in optional quotes, with any separator.
     Csv,
-    /// Redis commands.
+    /// Redis commands or a snapshot on import, and a snapshot on export.
     Redis,
+    /// Like `Redis`, except that an export writes the snapshot of Valkey 9.
+    Valkey,
     Settings(Syntax),
 }
 
@@ -136,7 +138,8 @@ impl FromStr for FileFormat {
             "tsv" | "tab" | "txt" => FileFormat::Tabs,
             "tsv-raw" => FileFormat::RawTabs,
             "csv" => FileFormat::Csv,
-            "redis" => FileFormat::Redis,
+            "redis" | "rdb" => FileFormat::Redis,
+            "valkey" => FileFormat::Valkey,
             "env" => FileFormat::Settings(Syntax::Env),
             "ini" => FileFormat::Settings(Syntax::Ini),
             "properties" => FileFormat::Settings(Syntax::Properties),

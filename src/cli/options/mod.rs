@@ -96,10 +96,16 @@ pub(crate) struct DevOptions {
     pub(crate) cache_bytes: Option<String>,
     /// Options about HTTP, passed to every server as typed.
     pub(crate) http_args: Vec<String>,
+    /// Options about Redis, passed to every node as typed.
+    pub(crate) redis_args: Vec<String>,
+    /// The value of `--sentinel`. If it has a port, that is the first node's.
+    pub(crate) sentinel: Option<String>,
     /// Whether the OS chooses all ports.
     pub(crate) any_ports: bool,
     /// Whether a new cluster is secure.
     pub(crate) secure: bool,
+    /// Whether a password for Redis clients is read and set, once the cluster serves.
+    pub(crate) sets_redis_password: bool,
     pub(crate) shell: bool,
     pub(crate) vocabulary: Vocabulary,
 }

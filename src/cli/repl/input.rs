@@ -104,7 +104,9 @@ fn script_line(script: impl BufRead) -> Result<Typed, Failure> {
 fn may_hold_secret(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
     let is_secret = |word: &&str| ["gts_", "gtsi_", "--password"].iter().any(|start| word.starts_with(start));
-    words.iter().any(is_secret) || matches!(words[..], ["user", "passwd", _, _, ..])
+    words.iter().any(is_secret)
+        || (line.contains("://") && line.contains('@'))
+        || matches!(words[..], ["user", "passwd", _, _, ..])
 }
 
 fn edit(editor: &mut Editor<Words, DefaultHistory>, prompt: &str) -> Result<Typed, Failure> {

@@ -27,7 +27,7 @@ impl Store {
         let keyspace = KeyspaceInfo::named(&table, &self.options.keyspace)?;
         let owners = keys.into_iter().map(|key| {
             let sector = table.sector_of(key.as_ref());
-            Owners { sector, nodes: table.sector(sector).holders(keyspace.settings.n.into()).collect() }
+            Owners { sector, nodes: table.holders_of((keyspace.id, sector)).collect() }
         });
         Ok(owners.collect())
     }

@@ -135,6 +135,12 @@ impl Caller {
         Ok(())
     }
 
+    /// Like [`permit_observing`](Self::permit_observing), for an answer that leaves the keys out instead of failing.
+    #[must_use]
+    pub fn may_observe(&self, action: &'static str) -> bool {
+        self.meets(Need::Read(Keys::All)) && self.permit_observing(action).is_ok()
+    }
+
     /// Decides on a request, and leaves no trace.
     ///
     /// # Errors

@@ -169,8 +169,8 @@ impl Manager {
     /// Whether each sector of `node` has another copy on a live member whose copies are complete. A damaged or
     /// restored copy does not count, since it may need `node` to be refilled.
     ///
-    /// Keyspaces with fewer copies are checked too, except single-copy ones: see `single_copies_of`. A
-    /// strong keyspace needs half of its copies, so that one of every majority is left.
+    /// Keyspaces with fewer copies are checked too, except single-copy ones: see `single_copies_of`. A strong keyspace
+    /// needs half of its copies, so that every majority that has accepted a write still includes a live copy.
     fn is_held_elsewhere(&self, now: Instant, table: &Table, node: NodeId) -> bool {
         let is_live = |holder: NodeId| {
             holder != node
@@ -191,9 +191,9 @@ impl Manager {
     }
 }
 
-/// All nodes of moving sectors. A move may block on its sources, on its new owner, or on owners with which a
-/// source must first compare its copy.
+/// The nodes that a move may wait for: all owners of moving sectors, and those that take part in a redistribution. A
+/// move needs its sources and its new owner, and a source may first have to compare its copy with the other owners.
 fn parties_to_moves(table: &Table) -> BTreeSet<NodeId> {
     let moving = table.sectors.iter().filter(|sector| sector.is_moving());
-    moving.flat_map(|sector| sector.nodes(sector.slots.len())).chain(table.resizing_owners()).collect()
+    moving.flat_map(|sector| sector.nodes(sector.slots.len())).chain(table.redistributing_owners()).collect()
 }

@@ -9,9 +9,10 @@ use super::io::Output;
 use super::seals::Requester;
 use super::{Manager, ReplyAddress, TOO_LATE};
 use crate::limits::QUEUED_CHANGES_MAX;
-use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, LostCopies, Table};
-use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId, Now};
+use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, LostCopies, Placement, Table};
+use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId, NodeId, Now};
 use gtstore_protocol::wire::client::ClientReply;
+use std::collections::BTreeSet;
 
 /// How long a reply waits for nodes to get the new table, in milliseconds.
 pub(super) const KEYSPACE_WAIT_MS: u64 = 1000;
@@ -23,7 +24,7 @@ pub(super) enum KeyspaceChange {
     Edit(ReplyAddress, KeyspaceId, Edit),
     EndDraining(KeyspaceId),
     /// Creates the keyspace of a Redis database, which a node needs.
-    Provide(String, Durability),
+    Provide(String, (Durability, Placement)),
     /// Seals the keyspace, if it still has this name.
     Seal(Requester, KeyspaceId, String),
     Flush(Order),
@@ -81,8 +82,14 @@ impl Manager {
         refusal
     }
 
-    /// A member needs the keyspace of a Redis database. Of several that ask at once, the first decides the durability.
-    pub(super) fn note_wanted(&mut self, now: Instant, conn: ConnId, name: String, durability: Durability) {
+    /// A member needs the keyspace of a Redis database. Of several that ask at once, the first decides its settings.
+    pub(super) fn note_wanted(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        name: String,
+        wanted: (Durability, Placement),
+    ) {
         let is_queued =
             |change: &KeyspaceChange| matches!(change, KeyspaceChange::Provide(same, _) if *same == name);
         if self.members.on_connection(conn).is_some()
@@ -90,7 +97,7 @@ impl Manager {
             && self.refuses_changes(now).is_none()
             && !self.queued.keyspaces.iter().any(is_queued)
         {
-            self.queued.keyspaces.push(KeyspaceChange::Provide(name, durability));
+            self.queued.keyspaces.push(KeyspaceChange::Provide(name, wanted));
         }
     }
 
@@ -107,8 +114,8 @@ impl Manager {
                     next.end_draining(id);
                     continue;
                 }
-                KeyspaceChange::Provide(name, durability) => {
-                    provide(next, &name, durability);
+                KeyspaceChange::Provide(name, wanted) => {
+                    provide(next, &name, wanted, &self.away(now.mono, next));
                     continue;
                 }
                 KeyspaceChange::Loss(id, copies) => {
@@ -207,9 +214,23 @@ impl Manager {
     }
 }
 
-fn provide(table: &mut Table, name: &str, durability: Durability) {
+/// Creates the keyspace of a Redis database, unless a client has created it since the node asked.
+fn provide(
+    table: &mut Table,
+    name: &str,
+    (durability, placement): (Durability, Placement),
+    away: &BTreeSet<NodeId>,
+) {
+    if table.keyspace(name).is_some() {
+        return;
+    }
     match table.create_keyspace(name, KeyspaceSettings::strong(table.usual_n(), durability)) {
-        Ok(id) => log::info!("keyspace {}, {name:?}, is created for a Redis database", id.0),
+        Ok(id) => {
+            if placement == Placement::Together {
+                table.give_home(id, away);
+            }
+            log::info!("keyspace {}, {name:?}, is created for a Redis database", id.0);
+        }
         Err(error) => log::warn!("the keyspace of a Redis database cannot be created: {error}"),
     }
 }
@@ -227,6 +248,7 @@ fn edit_logged(table: &mut Table, id: KeyspaceId, edit: &Edit) -> Result<Keyspac
             log::info!("keyspace {}, {name:?}, is renamed to {new:?}", id.0);
         }
         Edit::Limit(limits) => log::info!("keyspace {}, {name:?}, now has {limits}", id.0),
+        Edit::Place(placement) => log::info!("keyspace {}, {name:?}, gets the placement {placement}", id.0),
         Edit::Resize(_) if let Some(n) = table.next_n(id) => {
             log::info!("keyspace {}, {name:?}, is changing to n {n}", id.0);
         }

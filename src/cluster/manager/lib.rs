@@ -131,7 +131,8 @@ pub struct Manager {
     arrivals: Arrivals,
     resized: resize::Resized,
     queued: QueuedChanges,
-    /// The checksum in the staged balance change, and the load per sector that it identifies.
+    /// The measured load of each sector for a staged balance by load, after the checksum by which the staged change
+    /// refers to this measurement.
     measured: (u32, Vec<u64>),
     former_weights: FormerWeights,
     /// Members that got nothing in the last plan because they were away. Their return triggers a new plan.

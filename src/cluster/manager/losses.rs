@@ -59,7 +59,7 @@ fn is_news(table: &Table, id: KeyspaceId, copies: &LostCopies) -> bool {
 
 /// The sectors of a keyspace that an `evicted` node has held, and that have now lost most of their holders.
 fn lost_with(evicted: &BTreeSet<NodeId>, id: KeyspaceId, table: &Table) -> Option<LostCopies> {
-    let holders = |sector| table.sector(sector).holders(table.copies_of(id).now.into());
+    let holders = |sector| table.holders_of((id, sector));
     let is_lost = |&sector: &SectorId| {
         holders(sector).any(|holder| evicted.contains(&holder))
             && table.has_lost_majority((id, sector), |holder| table.is_lost(holder))

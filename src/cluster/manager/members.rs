@@ -140,8 +140,9 @@ impl Members {
         self.is_up(node, now) && self.may_hear(node, other) && self.seen.get(&node).is_some_and(is_later)
     }
 
-    /// Whether the last report of `reporter` would show it if `newcomer` and its peers did not hear each other. If the
-    /// nodes are `prompt`, any report under a table that lists the newcomer does.
+    /// Whether the last report of `reporter` is recent enough to reveal a broken link to `newcomer`. Normally the
+    /// report must come after the failure detector has had its time. With `is_prompt`, nodes report a new peer as
+    /// silent until it answers, so any report under a table that lists the newcomer is enough.
     pub(super) fn has_reported_on(&self, reporter: NodeId, newcomer: NodeId, is_prompt: bool) -> bool {
         let Some((report, new)) = self.seen.get(&reporter).zip(self.seen.get(&newcomer)) else {
             return false;
@@ -162,7 +163,7 @@ impl Members {
     /// Checks that a connection that is assigned to a node is that node's current one.
     pub(super) fn check_connections(&self) -> Result<(), String> {
         for (&conn, node) in &self.by_conn {
-            // A connected node has no entry if an adopted table has forgotten it.
+            // A connected node may be missing from `seen`, if the manager has adopted a table that no longer lists it.
             if self.seen.get(node).is_some_and(|seen| seen.conn != Some(conn)) {
                 return Err(format!(
                     "connection {} is assigned to node {node}, which does not use it",
@@ -229,8 +230,8 @@ impl Manager {
             NodeToManager::Drained { epoch, keyspaces } => {
                 self.note_drained(now.mono, conn, epoch, &keyspaces);
             }
-            NodeToManager::WantKeyspace { name, durability } => {
-                self.note_wanted(now.mono, conn, name, durability);
+            NodeToManager::WantKeyspace { name, durability, placement } => {
+                self.note_wanted(now.mono, conn, name, (durability, placement.unwrap_or_default()));
             }
             NodeToManager::WantFlush { keyspace, .. } => out.push(flush::flushed(conn, keyspace, false)),
             NodeToManager::WantSeal { keyspace, name } => self.note_seal(now.mono, conn, keyspace, name, out),

@@ -236,8 +236,9 @@ impl Manager {
                 let away = self.away(now.mono, &enacted);
                 validate(&self.table, &enacted, &away)
                     .map_err(|fault| ChangeError::Other(fault.to_string()))?;
-                // An explicit placement is not replanned when absent members return, unless they must hand over
-                // their sectors, or take those of a member that leaves.
+                // The return of a member in `left_out` triggers a new plan, which could undo the operator's moves or
+                // balance by load. So after those, `left_out` keeps only the members that must give up their sectors.
+                // It keeps all if a leaving member still has copies that no move takes away.
                 let is_by_hand = |change: &Change| match *change {
                     Change::Move { .. } => true,
                     Change::Balance { load } => load != 0,
@@ -356,7 +357,8 @@ impl Manager {
                 checked => checked?,
             }
         }
-        // Dead nodes look like the other side of a partition, and replacing them is the way out.
+        // The check for partitions is skipped if a node is being replaced. A node whose peers are dead looks like the
+        // minority side of a partition, so the check would forbid the replacement that repairs it.
         if !table.staged.iter().any(|change| matches!(change, Change::Replace { .. })) {
             self.check_sides(now, table, &next)?;
         }
@@ -375,8 +377,8 @@ impl Manager {
             member.state = match member.state {
                 MemberState::Leaving if !owns && handed_over.contains(node) => MemberState::Left,
                 MemberState::Lost if !owns => MemberState::Removed,
-                // A member that got nothing because it or another is away stays joining, so that a restarted manager
-                // plans for it too.
+                // A member that a plan gave no sectors, because it or another member was away, stays `Joining`. A
+                // restarted manager then sees that it still has to plan for that member.
                 MemberState::Joining if is_at_rest && !awaits_share => MemberState::Normal,
                 state @ (MemberState::Joining
                 | MemberState::Normal
@@ -387,8 +389,9 @@ impl Manager {
                 | MemberState::Removed) => state,
             };
         }
-        // A staged change that names a departed node could never be applied, and would block the others. The
-        // replacement of an evicted node can be, and a script may be about to apply it.
+        // Drop the staged changes that name a departed node: they could never be applied, and would block the others.
+        // Keep the replacement of an evicted node, which is still valid, and which an operator's script may be about to
+        // apply.
         let members = &next.members;
         let state = |node: NodeId| members.get(&node).map(|member| member.state);
         next.staged.retain(|&change| {
@@ -441,13 +444,15 @@ fn slot_of<'a>(table: &'a Table, copy: &Arrived) -> Option<&'a Slot> {
     table.sector(copy.sector).slots.iter().find(is_its)
 }
 
-/// Cancels changes of N, and all moves except those from evicted nodes. Leaving members stay. Joining members that own
-/// nothing become waiting; otherwise they would be planned for again at once. They stay while a rebuild has yet to
-/// be planned, because the eviction has counted on them.
+/// Cancels changes of N and of placements, and all moves except those from evicted nodes. Leaving members stay. Joining
+/// members that own nothing become waiting; otherwise they would be planned for again at once. But while an evicted
+/// node's sectors still need new owners, they become normal members, because the eviction has counted on them to take
+/// those sectors.
 fn cancel(next: &mut Table) {
     let lost: BTreeSet<NodeId> = next.members.keys().copied().filter(|&node| next.is_lost(node)).collect();
     next.call_off(|old, _| !lost.contains(&old));
     next.cancel_resize(|_, _| true);
+    next.cancel_relocations(|_| true);
     let mut slots = next.sectors.iter().flat_map(|sector| &sector.slots);
     let awaits_rebuild = slots.any(|slot| matches!(slot, Slot::Settled(node) if lost.contains(node)));
     let owners = next.owners();

@@ -118,8 +118,9 @@ impl Manager {
             && self.held_back(now, table).iter().any(is_coming)
     }
 
-    /// Takes out of `planned` the moves to joining members in sectors that have an absent owner. Such a sector has no
-    /// copy to spare. Rebuilds and handovers stay. Returns the absent owners that have held up a move.
+    /// Takes out of `planned` the moves to joining members in sectors that have an absent owner, because such a sector
+    /// has no copy to spare. A sector keeps its moves if one of them takes a copy from an evicted or leaving member.
+    /// Returns the absent owners that have held up a move.
     pub(super) fn spare_weak_sectors(
         &self,
         now: Instant,
@@ -152,7 +153,8 @@ impl Manager {
             self.newcomers = Newcomers::default();
             return;
         }
-        // A slot takes one step in a table, so this waits if another change has moved slots already.
+        // One table may change a replica slot only once, so this waits if another change has already altered
+        // `next.sectors`.
         let is_due = self.newcomers.check_at.is_some_and(|at| at <= now);
         if is_due && next.is_serving() && next.sectors == self.table.sectors {
             self.undo_stalled_joins(now, next);

@@ -1,8 +1,9 @@
-//! Lets a change of the number of copies begin, and ends it when every owner is done (`docs/design/copies.md`).
+//! Lets a change of the number of copies or of a placement begin, and ends it when every owner is done
+//! (`docs/design/copies.md`, `docs/design/placement.md`).
 //!
-//! `ring::resize` has the rules for the table. A node's report that it is done counts only while that connection lasts,
-//! and until its next report, since a node that has restarted may have lost data. So a new manager needs no state from
-//! an earlier one.
+//! `ring::resize` and `ring::placement` have the rules for the table. A node's report that it is done counts only while
+//! that connection lasts, and until its next report, since a node that has restarted may have lost data. So a new
+//! manager needs no state from an earlier one.
 
 use super::Manager;
 use gtstore_protocol::mutant::Mutant;
@@ -15,7 +16,7 @@ use std::collections::BTreeMap;
 pub(super) type Resized = BTreeMap<NodeId, (Epoch, ConnId)>;
 
 impl Manager {
-    /// Refuses an edit that begins a change of the number of copies while a member is away. The change could not finish
+    /// Refuses an edit that begins to redistribute a keyspace while a member is away. The change could not finish
     /// without that member, and requests might need it too.
     pub(super) fn check_all_up_for(
         &self,
@@ -25,16 +26,19 @@ impl Manager {
         edit: &Edit,
     ) -> Result<(), String> {
         let copies = table.copies_of(id);
-        let begins =
-            matches!(edit, Edit::Resize(settings) if ![copies.now, copies.next].contains(&settings.n));
+        let (what, begins) = if let Edit::Place(_) = edit {
+            ("placement", begins_relocation(table, id, edit))
+        } else {
+            ("n", matches!(edit, Edit::Resize(it) if ![copies.now, copies.next].contains(&it.n)))
+        };
         match self.away(now, table).first().filter(|_| begins) {
             None => Ok(()),
             Some(&node) if self.members.is_up(node, now) => Err(format!(
-                "node {node} is still joining, and a change of n needs all nodes (see `gtstore health`){}",
+                "node {node} is still joining, and a change of {what} needs all nodes (see `gtstore health`){}",
                 ChangeError::TRY_AGAIN
             )),
             Some(node) => Err(format!(
-                "node {node} is away, and a change of n needs all nodes: start it, or see `gtstore help cluster \
+                "node {node} is away, and a change of {what} needs all nodes: start it, or see `gtstore help cluster \
                  replace`"
             )),
         }
@@ -43,12 +47,11 @@ impl Manager {
     /// Refuses to cancel a change to more copies while a sector's new copies may be all that is left of it.
     pub(super) fn check_cancel_drops_no_last_copy(&self, now: Instant, table: &Table) -> Result<(), String> {
         let away = self.away(now, table);
-        let changing = table.resize.next.keys().map(|&id| table.copies_of(id));
-        let Some(n) = changing.filter(|it| it.now < it.next).map(|it| usize::from(it.now)).min() else {
-            return Ok(());
-        };
+        let growing = table.resize.next.iter().filter(|&(&id, next)| table.copies_of(id).now < next.n);
+        let mut shards = growing.flat_map(|(&id, _)| table.sector_ids().map(move |sector| (id, sector)));
         let is_gone = |node| away.contains(&node) || table.is_lost(node);
-        match table.sectors.iter().find(|it| it.holders(n).all(is_gone)).and_then(|it| it.holders(n).next()) {
+        match shards.find(|&it| table.holders_of(it).all(is_gone)).and_then(|it| table.holders_of(it).next())
+        {
             None => Ok(()),
             Some(node) => Err(format!(
                 "node {node} is away, and the new copies of its sectors may be the last ones; cancelling would drop \
@@ -66,17 +69,21 @@ impl Manager {
         }
     }
 
-    /// Ends a change of the number of copies if all owners are done, and drops the replica slots that no keyspace needs
+    /// Ends the redistributions if all owners are done, and drops the replica slots that no keyspace needs
     /// any more.
     pub(super) fn end_resize(&mut self, now: Instant, next: &mut Table) {
         if self.is_resized(now, next) {
-            next.finish_resize();
+            next.finish_redistribution();
             self.resized.clear();
         }
         for &id in self.table.resize.next.keys().filter(|&&id| next.next_n(id).is_none()) {
             let (before, n) = (self.table.copies_of(id), next.copies_of(id).now);
             let end = if n == before.next { "is done" } else { "is cancelled" };
             log::info!("the change of keyspace {} from n {} to n {} {end}", id.0, before.now, before.next);
+        }
+        for &id in self.table.homes.next.keys().filter(|&&id| next.next_placement(id).is_none()) {
+            let end = if next.placement_of(id) == self.table.placement_of(id) { "cancelled" } else { "done" };
+            log::info!("the change of the placement of keyspace {} is {end}", id.0);
         }
         if next.drop_unused_slots() {
             // The remaining replicas may no longer be spread over the zones or match the nodes' weights, so rebalance.
@@ -89,6 +96,12 @@ impl Manager {
             Some(conn) => self.resized.get(&node) == Some(&(table.resize.epoch, conn)),
             None => self.planted.is(Mutant::ResizeWithoutOwner),
         };
-        table.is_resizing() && table.resizing_owners().into_iter().all(is_done)
+        table.is_redistributing() && table.redistributing_owners().into_iter().all(is_done)
     }
+}
+
+/// Whether an edit of the placement would make copies move. One that keeps all owners needs no node.
+fn begins_relocation(table: &Table, id: KeyspaceId, edit: &Edit) -> bool {
+    let mut tried = table.clone();
+    !table.redistributes(id) && tried.edit_keyspace(id, edit).is_ok() && tried.redistributes(id)
 }

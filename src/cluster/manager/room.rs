@@ -1,8 +1,8 @@
 //! Checks that the members' disks and memory have room for a change of ownership, before it begins.
 //!
 //! A move that does not fit never ends, and leaves its receivers refusing puts. The check is an estimate from the
-//! nodes' last reports: every copy of a sector counts with the average size. What a node does not report always
-//! has room.
+//! nodes' last reports: every copy of a sector counts with the average size, and a keyspace that is together with
+//! what its owners have beyond that. What a node does not report always has room.
 
 use super::Manager;
 use super::outlook::{placed, settled};
@@ -10,7 +10,7 @@ use gtstore_protocol::ring::{ChangeError, MemberState, Table};
 use gtstore_protocol::text::human_bytes;
 use gtstore_protocol::types::{Instant, NodeId};
 use gtstore_protocol::wire::manager::Capacity;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The most nodes that a refusal names, so that its advice fits into a reply.
@@ -101,7 +101,20 @@ impl Manager {
                 Resource::Memory => seen.memory,
             })
         };
-        let Some(copy_bytes) = copy_bytes(&held, space_of) else { return Vec::new() };
+        let Some(average) = copy_bytes(&held, space_of) else { return Vec::new() };
+        // Keyspaces that are together inflate the average. The node with the least data for a copy has the least of
+        // them.
+        let own_average =
+            |(&node, held): (&NodeId, &(usize, usize))| space_of(node)?.data_bytes.checked_div(held.0 as u64);
+        let least = held.iter().filter_map(own_average).min().filter(|_| !self.table.homes.is_empty());
+        let copy_bytes = least.unwrap_or(average);
+        let surplus_of = |node| {
+            Some(
+                space_of(node)?
+                    .data_bytes
+                    .saturating_sub(copy_bytes.saturating_mul(held.get(&node)?.0 as u64)),
+            )
+        };
         let mut last = settled(next);
         if last.owners().iter().any(|node| last.members.get(node).is_some_and(|member| !member.may_own())) {
             last = settled(&placed(&last, &self.away(now, &last)));
@@ -109,11 +122,31 @@ impl Manager {
         let shortage = |(node, (copies, _)): (NodeId, (usize, usize))| {
             // Copies that a node gives away free their space as the moves finish.
             let gained = copies.saturating_sub(held.get(&node).map_or(0, |held| held.0));
-            let (needed, room) = (copy_bytes.saturating_mul(gained as u64), space_of(node)?.room_bytes);
+            let homes_bytes = homes_bytes((&self.table, &last), node, surplus_of);
+            let needed = copy_bytes.saturating_mul(gained as u64).saturating_add(homes_bytes);
+            let room = space_of(node)?.room_bytes;
             (needed > room).then_some(Shortage { node, resource, needed, room })
         };
         last.loads().into_iter().filter_map(shortage).collect()
     }
+}
+
+/// The most bytes of the keyspaces that are together, and that a node holds only in the `last` table. `surplus_of`
+/// gives the bytes that a node has of all such keyspaces.
+fn homes_bytes(
+    (now, last): (&Table, &Table),
+    node: NodeId,
+    surplus_of: impl Fn(NodeId) -> Option<u64>,
+) -> u64 {
+    let holds = |table: &Table, shard| table.holders_of(shard).any(|holder| holder == node);
+    let homes = now.homes.now.iter().map(|(&id, &home)| (id, home));
+    // Keyspaces with the same holders count once, since those nodes' surplus has them all.
+    let gained: BTreeSet<BTreeSet<NodeId>> = homes
+        .filter(|&shard| holds(last, shard) && !holds(now, shard))
+        .map(|shard| now.holders_of(shard).collect())
+        .collect();
+    let least = |holders: BTreeSet<NodeId>| holders.into_iter().filter_map(&surplus_of).min();
+    gained.into_iter().filter_map(least).fold(0, u64::saturating_add)
 }
 
 /// The average bytes of one copy of a sector; `None` if no owner has reported any.

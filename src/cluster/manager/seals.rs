@@ -17,7 +17,7 @@ use gtstore_protocol::limits::members::{FENCE_GRACE_MS, FENCE_WAIT_MS};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::quorum::Majority;
 use gtstore_protocol::ring::{Edit, Table};
-use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId, NodeId, SectorId};
+use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId, NodeId};
 use gtstore_protocol::wire::client::{ClientReply, DataReply, Reason};
 use gtstore_protocol::wire::manager::ManagerToNode;
 
@@ -201,8 +201,8 @@ impl Manager {
     }
 
     /// Checks whether no node can serve the keyspace under an older table any more. That is so once all members have
-    /// the fence's table. If some are silent, a quorum is enough after a grace period: its nodes then vote for no
-    /// proposal that was made under an older table.
+    /// the fence's table. If some are silent, a quorum is enough after a grace period: the nodes of that quorum then
+    /// refuse every proposal that was made under an older table.
     pub(super) fn advance_fence(&self, fence: &mut Fence, now: Instant) -> Fencing {
         if fence.epoch <= self.durable.0 {
             let epoch = fence.epoch;
@@ -230,8 +230,8 @@ impl Manager {
             owners.retain(|&node| !table.is_lost(node));
             return 2 * owners.iter().filter(|&&node| counts(node)).count() >= owners.len();
         }
-        (0..=u16::MAX).take(table.sectors.len()).all(|sector| {
-            let slots = table.slots(SectorId(sector), entry.settings.n);
+        table.sector_ids().all(|sector| {
+            let slots = table.slots(table.home_of((keyspace, sector)), entry.settings.n);
             let majority = Majority::new(slots, |node| table.is_lost(node), self.planted);
             let owners = majority.select(&counts);
             // A sector whose owners are all evicted takes no writes.

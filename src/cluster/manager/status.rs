@@ -89,7 +89,7 @@ impl Manager {
     fn contact(&mut self, now: Now) -> ClientReply {
         let members: Vec<(NodeId, String)> =
             self.table.present().map(|(id, member)| (id, member.addr.clone())).collect();
-        // A node that is up and still left out of plans may not reach the owners.
+        // Skip a node that is up but was left out of the last plan: it may be unable to reach the owners.
         let serves = |node| self.members.is_up(node, now.mono) && !self.left_out.contains(&node);
         let up: Vec<_> = members.iter().filter(|node| serves(node.0)).cloned().collect();
         let mut nodes = if up.is_empty() { members } else { up };

@@ -14,7 +14,8 @@ use gtstore_protocol::ring::{Change, Durability, Keyspace, Sector, Table};
 use gtstore_protocol::types::{Instant, NodeId};
 
 impl Manager {
-    /// Whether a new member has a namesake that is not evicted. An operator who has staged its join has ended the wait.
+    /// Whether a new member must wait to replace a member that has its address or certificate name, and is not evicted
+    /// yet. An operator ends the wait by staging the new member's join.
     pub(super) fn awaits_succession(&self, now: Instant, table: &Table, node: NodeId) -> bool {
         !self.planted.is(Mutant::IgnoreSuccessor)
             && is_joining(table, node)
@@ -63,11 +64,12 @@ impl Manager {
         }
     }
 
-    /// The namesake of `dead` that the owners reach, if nobody hears `dead` any more. A staged replacement is left to
-    /// the operator, who could not apply it after a change of the table.
+    /// The member that is to take the place of `dead`: it has the same address or certificate name, and the owners
+    /// reach it. `None` if any node still hears `dead`. Also `None` if an operator has staged a replacement, because a
+    /// new table would keep the operator from applying that.
     ///
-    /// It must be new, or else `dead` must be: an empty node that ran while a directory was not mounted is dropped once
-    /// that directory is back.
+    /// Either the successor must be a new member that owns nothing, or `dead` must be: an empty node that ran while a
+    /// directory was not mounted is dropped once that directory is back.
     fn successor(&self, now: Instant, table: &Table, dead: NodeId) -> Option<NodeId> {
         let may_be_evicted = table.members.get(&dead).is_some_and(|it| may_hold_sectors(it.state));
         if !may_be_evicted || is_being_replaced(table, dead) {
@@ -90,8 +92,8 @@ impl Manager {
         without: &Table,
         dead: NodeId,
     ) -> Result<(), String> {
-        if table.is_resizing() {
-            return Err("the number of copies is changing".to_owned());
+        if table.is_redistributing() {
+            return Err("the number of copies or a placement is changing".to_owned());
         }
         let eligible = without.eligible().map(|(node, _)| node);
         self.check_up(now, eligible, table.n).map_err(|_| "too few nodes are up".to_owned())?;
@@ -118,7 +120,8 @@ impl Manager {
     }
 }
 
-/// The table as it is once the staged evictions are applied, in which their successors wait no longer.
+/// The table in which the members whose replacement is staged are already evicted. In that table, new members no longer
+/// wait for these evictions.
 pub(super) fn after_evictions(table: &Table) -> Table {
     let mut after = table.clone();
     for &dead in table.members.keys().filter(|&&node| is_being_replaced(table, node)) {

@@ -1,6 +1,7 @@
 //! The state that every part of the node may use: the time, the options, the table, pending rows, and the outputs.
 
 use super::disk_wait::{DiskWait, DiskWaits};
+use super::filter::Listeners;
 use super::io::{Lane, Output};
 use super::losses::Losses;
 use super::options::Options;
@@ -30,7 +31,7 @@ pub struct Base {
     pub options: Options,
     /// [`PENDING_BYTES_MAX`], lowered to suit the memory budget.
     pub pending_bytes_max: usize,
-    /// The bytes of replies that a leader may still build before the next reading of the memory.
+    /// The bytes of replies that a leader may still build before the node next measures its memory use.
     pub reply_room: usize,
     /// The [`pool_bytes_max`] that suits the memory budget and the pressure on it.
     pub pool_bytes_max: usize,
@@ -51,6 +52,7 @@ pub struct Base {
     /// The classes of keyspace notifications that are enabled. `events` has those that this turn has committed.
     pub classes: Classes,
     pub events: Vec<(KeyspaceId, Key, Event)>,
+    pub listeners: Listeners,
 }
 
 /// Where the reply to a request goes.
@@ -78,6 +80,7 @@ impl Base {
             read_pool: Pool::default(),
             classes: options.classes,
             events: Vec::new(),
+            listeners: Listeners::default(),
             losses: Losses::default(),
             now,
             out,

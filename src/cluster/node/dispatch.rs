@@ -13,7 +13,7 @@ use super::{Node, Stage};
 use gtstore_engine::{DiskEvent, Loaded};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::Durability;
+use gtstore_protocol::ring::{Durability, Level};
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Request};
 use gtstore_protocol::wire::local::LocalRequest;
@@ -127,8 +127,9 @@ impl Node {
             LocalRequest::Channels(orders) => self.channels.on_orders(orders, &mut self.env),
             LocalRequest::Poll(id, node, poll) => self.feed.ask(id, node, poll, &mut self.env),
             LocalRequest::Wait(notes) => self.requests.strong.send_wait_notes(notes, &mut self.env),
-            LocalRequest::Keyspace(name, durability) if self.is_manager_up => {
-                self.tell_manager(NodeToManager::WantKeyspace { name, durability });
+            LocalRequest::Keyspace(name, durability, placement) if self.is_manager_up => {
+                let placement = (self.env.base.view.level() >= Level::ELEVEN).then_some(placement);
+                self.tell_manager(NodeToManager::WantKeyspace { name, durability, placement });
             }
             LocalRequest::Keyspace(..) => {}
             LocalRequest::Flush { request, keyspace, name } => self.begin_flush(request, keyspace, name),
@@ -171,8 +172,8 @@ impl Node {
             }
             PeerRequest::Store { time_left, fence, owed_to, records } => {
                 match (owed_to, deadline_of(time_left)) {
-                    // An owner stores even after the deadline: the coordinator keeps no hint for it, and anti-entropy
-                    // costs far more.
+                    // An owner stores a write even after its deadline. The coordinator keeps no hint for this owner, so
+                    // a dropped write would be left to anti-entropy, which costs far more.
                     (None, _) => {
                         for (row, name) in replica.store(requester, fence, &records, base)? {
                             self.requests.note_other_attempt(row, name, &mut self.env);
@@ -276,6 +277,7 @@ impl Node {
                 base.reply(requester, ClusterReply::Heard { node, ms_ago: peers.heard_ms_ago(node, now) });
                 peers.watch(node, now, base);
             }
+            PeerRequest::Busy { owners, ms } => peers.note_busy(from, &owners, ms, now),
             PeerRequest::Down { nodes, hops } => peers.hear_of_deaths(nodes, hops, base),
             PeerRequest::Gossip { rumors } => self.on_gossip(requester, &rumors),
             PeerRequest::Post(post) => self.channels.on_post(requester, from, *post, &mut self.env),
@@ -487,8 +489,8 @@ impl Node {
     }
 }
 
-/// Whether the open batches of requests may stay open during an input. Such an input must change neither the table nor
-/// the links, and confirm no fence.
+/// Whether an input may be handled without first sending the batches of requests that are being collected. Such an
+/// input must change neither the table nor the links, and must not confirm a fence for reaping tombstones.
 fn is_request_traffic(input: &Input) -> bool {
     use {PeerReply as Reply, PeerRequest as Request};
     matches!(

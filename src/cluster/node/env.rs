@@ -155,7 +155,8 @@ impl Env {
             let is_ignored = self.is_planted(Mutant::LeadAcrossRift) && !self.reaches(node);
             let serving = self.peers.report_if_serving(node, responsive_at).filter(|_| !is_ignored);
             let Some(Report { vitals, is_behind, is_stale }) = serving else { return Fitness::Unfit };
-            // A peer that is back counts as behind until it has said otherwise, unless this node was the one away.
+            // A peer that has restarted or been down may lack writes, so it counts as behind until its next heartbeat.
+            // That does not apply if this node is behind itself: it was then the one that was away.
             let may_be_behind = is_stale && !self.is_behind && self.base.view.defers_leading();
             (vitals.room, vitals.damaged > 0, is_behind || may_be_behind)
         };
@@ -197,6 +198,13 @@ impl Env {
         self.base.renames.has_other_durability_since(keyspace, stamp, self.now(), self.cluster_now())
     }
 
+    /// Counts an operation toward the load of the sector whose owners serve the shard.
+    #[inline]
+    pub fn count_load(&mut self, shard: Shard) {
+        let table = self.base.view.table().filter(|_| shard.0.is_strong());
+        self.traffic.heat.count(self.base.now.mono, table.map_or(shard.1, |table| table.home_of(shard)));
+    }
+
     /// Notes that a client has used a key, which keeps the key from being evicted for a while.
     #[inline]
     pub fn note_use(&mut self, shard: Shard, key: &[u8]) {
@@ -208,7 +216,8 @@ impl Env {
         self.cluster_time().map_or(self.base.now.wall, |time| time.latest)
     }
 
-    /// A time that is long past by this node's clock and by most clocks of `nodes`. One wrong clock cannot advance it.
+    /// The latest time that this node and a majority of `nodes` all consider long past, each by its own clock. One
+    /// wrong clock cannot advance it.
     pub fn long_past_for_most(&self, nodes: impl Iterator<Item = NodeId>) -> WallMs {
         let own = self.replica.engine.long_past();
         let past_at = |node| match self.peers.is_well(node, Lane::Foreground) {

@@ -48,7 +48,8 @@ impl Node {
             );
         }
         if is_held_back {
-            // The heartbeats that answer the next probes tell whether the others have reaped meanwhile.
+            // Forget when the streams ended, so that the members are probed again before any handover. Their replies
+            // show whether they have reaped tombstones without this node meanwhile.
             self.handover.complete.clear();
         } else if !own.is_empty() {
             arrived.extend(self.safe_to_hand_over(&table));
@@ -58,14 +59,14 @@ impl Node {
         }
     }
 
-    /// Tells the manager whether this node is ready for a change of the number of copies to end.
+    /// Tells the manager whether this node is ready for the changes of numbers of copies and of placements to end.
     pub(super) fn report_resize(&mut self) {
         let (view, replica) = (&self.env.base.view, &self.env.replica);
-        let Some(table) = view.durable_table().filter(|table| table.is_resizing()) else { return };
+        let Some(table) = view.durable_table().filter(|table| table.is_redistributing()) else { return };
         // A damaged or learning copy is healed from the other owners, so none of their copies may be dropped yet.
         let needs_others = replica.unhealed().chain(replica.voter.learning.iter().copied()).any(|shard| {
             let copies = table.copies_of(shard.0);
-            copies.next < copies.now && view.owns(shard)
+            (copies.next < copies.now || table.next_placement(shard.0).is_some()) && view.owns(shard)
         });
         let is_done = self.upkeep.transfers.are_done() && !needs_others;
         self.tell_manager(NodeToManager::Resizing { since: table.resize.epoch, is_done });

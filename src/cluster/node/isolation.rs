@@ -7,6 +7,7 @@ use super::env::Env;
 use crate::limits::CHANNELS_KEPT_MS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::MemberState;
+use gtstore_protocol::types::{NodeId, Shard};
 use std::fmt;
 
 /// Why a node is isolated from its cluster.
@@ -37,6 +38,16 @@ impl Node {
             true => Some(Isolation::Left),
             false => self.env.is_cut_off_from_most().then_some(Isolation::CutOff),
         }
+    }
+
+    /// The owner to which this node would pass a strong shard's requests now. There is none if the node is stopping or
+    /// has left, or if no majority of the shard's owners answers it, directly or through another node.
+    #[must_use]
+    pub fn serving_leader_of(&self, shard: Shard) -> Option<NodeId> {
+        let (env, majority) = (&self.env, self.env.base.view.majority(shard));
+        let heard = majority.select(|node| env.hears(node) || env.peers.relay_to(node).is_some());
+        let serves = majority.decides(heard, 0) && !env.base.is_stopping && !env.has_left();
+        env.acting_leader_of(shard).filter(|_| serves)
     }
 
     /// Whether this node is [`Isolation::Left`].

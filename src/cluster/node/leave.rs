@@ -69,8 +69,8 @@ impl Node {
         }
     }
 
-    /// Ends the process because the manager has rejected it. That is no error if the node has left, and then met a
-    /// restarted manager or a successor.
+    /// Ends the process because the manager has rejected it. That is no error if the node has already left the cluster,
+    /// since a manager that has restarted or taken over rejects former members.
     pub(super) fn on_rejected(&mut self, text: &str) {
         match self.departure {
             Departure::Over => self.env.base.is_stopping = true,

@@ -24,6 +24,7 @@ mod drain;
 mod env;
 mod faults;
 mod feed;
+mod filter;
 mod flush;
 mod handover;
 pub mod identity;
@@ -54,7 +55,7 @@ mod traffic;
 mod upkeep;
 mod view;
 
-pub use channels::Bit;
+pub use filter::Bit;
 pub use isolation::Isolation;
 pub use options::Options;
 pub use peers::lives_fault;
@@ -141,7 +142,7 @@ impl Node {
     pub fn open(storage: &mut impl Storage, options: Options) -> Result<Self, String> {
         let mut replica = Replica::open(storage, &options)?;
         let view = View::open(storage, replica.identity.node, options.planted)?;
-        // The manifest may have been lost.
+        // The engine's manifest stores its feature level, but may have been lost. So take the level from the table.
         replica.engine.raise_level(view.level());
         let peers = Peers::new(Incarnations::read(storage)?);
         Ok(Self {

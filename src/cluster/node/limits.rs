@@ -35,49 +35,59 @@ pub(crate) const UNOWED_ROWS_MAX: usize = 4 * PENDING_ROWS_MAX;
 /// Most bytes of keys and values held by requests that were forwarded or wait for a disk read. Writes coordinated
 /// here are already in the engine and do not count.
 pub(crate) const PENDING_BYTES_MAX: usize = 256 << 20;
-/// The part of the memory budget that the stages leave out. 8 MiB are for the program's code and the kernel's buffers,
-/// which a cgroup counts but the process's anonymous memory does not. The rest is for the caps on buffers: each has a
-/// floor, so on a small node they add up to more than the margin that the stages leave.
+/// The part of the memory budget that is set aside before the percentages of `MEMORY_STAGES` apply. 8 MiB are for the
+/// program's code and the kernel's buffers, which a cgroup counts but the process's anonymous memory does not. The rest
+/// is for buffers: each cap on buffers has a minimum, so on a small node the caps add up to more than the stages leave
+/// free.
 pub(crate) const MEMORY_RESERVE_BYTES: u64 = 24 << 20;
-/// The stages of memory pressure, in ascending order. The quarter above the refusal of puts is for deletes, copies from
-/// peers, bursts between two readings, and the page cache.
+/// The stages of memory pressure, in ascending order, with thresholds in percent of the budget. Puts are refused from
+/// `Short` on. The remaining quarter is for deletes, copies from peers, bursts between two measurements, and the page
+/// cache.
 pub(crate) const MEMORY_STAGES: [Threshold; 4] = [
     Threshold { pressure: Pressure::Tight, used: 60, resident: 80 },
     Threshold { pressure: Pressure::Short, used: 75, resident: 85 },
     Threshold { pressure: Pressure::Scarce, used: 80, resident: 90 },
     Threshold { pressure: Pressure::Last, used: 85, resident: 95 },
 ];
-/// Of memory beyond 4 GiB, one part in this many counts toward the margins of the stages. The caps on buffers grow no
-/// further there, and a quarter of a large machine is too much to leave unused.
+/// Memory beyond 4 GiB is divided by this number when the headroom above a stage of memory pressure is computed. The
+/// caps on buffers stop growing at 4 GiB, and a quarter of a large machine is too much to leave unused.
 pub(crate) const MEMORY_MARGIN_PART: u64 = 4;
-/// The most memory that counts as used without being counted, in percent. More is mostly what a burst has left free.
+/// Cap on the estimate of memory that is in use but that nothing counts, in percent of the budget. Unexplained memory
+/// beyond this was mostly freed after a burst, and is kept by the allocator.
 pub(crate) const MEMORY_UNCOUNTED_PERCENT_MAX: u64 = 15;
-/// The used memory from which resident memory may begin a stage, in percent. The node has warned by then.
+/// Resident memory can raise the pressure only once this percentage of the budget is really in use, except at the last
+/// stage. The node has logged a warning by then.
 pub(crate) const MEMORY_FILLED_PERCENT: u64 = 65;
-/// The readings for which resident memory at the last stage refuses puts, before a node with few keys tries again. They
-/// take from a second to a minute, in which most bursts end.
+/// For this many measurements, a node with few keys refuses puts if its resident memory is at the last stage of
+/// pressure. It then tries puts again. The measurements take from a second to a minute, in which most bursts end.
 pub(crate) const PLATEAU_READINGS: u32 = 250;
-/// The growth of resident memory that ends that try, in percent. It is a small part of what is left.
+/// Puts are refused again if resident memory grows by this percentage of the budget after the pause of
+/// `PLATEAU_READINGS`. It is a small part of the memory that is left.
 pub(crate) const PLATEAU_GROWTH_PERCENT_MAX: u64 = 1;
 /// A stage of memory pressure ends this far below its threshold, so that it does not flip with every key.
 pub(crate) const MEMORY_HYSTERESIS_PERCENT: u64 = 5;
-/// Between two readings of the memory, a leader builds replies of the budget divided by this number.
+/// Between two measurements of the node's memory, the replies that a leader builds may take the memory budget divided
+/// by this number.
 pub(crate) const REPLIES_BUDGET_PART: u64 = 32;
-/// Bytes of values that waiting requests hold, at which further ones get none. Strong requests and reads of eventual
-/// keys each have this much.
+/// Cap on the pool of memory for values that waiting requests hold, in bytes. Once it is reached, further requests get
+/// no share. Strong requests and reads of eventual keys each have their own pool.
 pub(crate) const POOL_BYTES_MAX: usize = 256 << 20;
-/// How many times a value counts in the pool if it is proposed. It is then also in a frame, in the cache and in the
-/// log's buffer, twice if the frame is held, and so is a reply that is kept for a retry.
+/// A value that a Paxos proposal writes counts this many times against `POOL_BYTES_MAX`. It is also copied into the
+/// proposal, the cache and the log's buffer, and logged twice if the proposal is atomic over several keys. A reply that
+/// is kept for a retry is copied in the same way.
 pub(crate) const PROPOSED_COPIES: usize = 8;
 /// A request may hold this many bytes of values without a share of a pool, so that it never waits behind large ones.
 pub(crate) const POOL_BYTES_FREE: usize = BATCHED_VALUE_BYTES_MAX;
-/// The share of the memory budget that the cache may fill up to. It is gone well before puts are refused.
+/// The cache grows only until the node's memory, cache included, reaches this percentage of the budget. So the cache is
+/// empty well before puts are refused.
 pub(crate) const CACHE_PERCENT_MAX: u64 = 65;
 /// The resident memory from which the cache grows no further, in percent.
 pub(crate) const CACHE_RESIDENT_PERCENT_MAX: u64 = 70;
-/// The share up to which the cache may grow even then, because the process may never shrink again.
+/// The cache may grow to this percentage of the budget even if resident memory is high, because the process may never
+/// shrink again.
 pub(crate) const CACHE_PERCENT_MIN: u64 = 6;
-/// The unread replies that clients may have while they read, also on a full node: one large reply beside a few others.
+/// Bytes of unread replies that clients which keep reading may have before they are closed, even on a full node. It
+/// allows one large reply beside a few others.
 pub(crate) const READERS_BYTES_MIN: u64 = 10 << 20;
 /// Most write ids that a node remembers, as coordinator or replica. They let it deduplicate a repeated request,
 /// and recognise a late first attempt whose retry already ran elsewhere. At 100,000 writes a second this covers
@@ -124,8 +134,9 @@ pub(crate) const REAP_BUSY_MS: u64 = 1;
 /// Keys examined in one step of the scan for keys to reap: a few times the writes of one turn, in under a millisecond.
 pub(crate) const REAP_LOOK_KEYS: usize = 2000;
 const _: () = assert!(REAP_LOOK_KEYS <= REAPED_AT_ONCE);
-/// Keys that the reaping scan may examine at full speed for each due key that it finds. It speeds up until one key in
-/// this many is due where it looks, which is one in twice as many overall.
+/// For each key to reap that the scan finds, it may examine this many more keys at full speed. With a value of N, the
+/// scan speeds up until 1 in N examined keys can be reaped. About 1 in 2N of all stored keys then awaits reaping,
+/// because the keys just ahead of the scan have gone unexamined for twice the average time.
 pub(crate) const REAP_LOOKS_PER_FIND: usize = 16;
 /// Most key lookups that the reaping scan can save up, to cross shards in which nothing is due.
 pub(crate) const REAP_LOOKS_SAVED_MAX: usize = 64 * REAP_LOOK_KEYS;
@@ -162,8 +173,8 @@ pub(crate) const CONTEXT_GROWN: usize = 8;
 /// How long an answered request goes on collecting late replies, in milliseconds. Bounds the pending requests that one
 /// stalled owner can tie up: see [`UNOWED_ROWS_MAX`].
 pub(crate) const SETTLE_MS: u64 = 500;
-/// How often a coordinator checks whether the write that replaced its own now outranks a concurrent one, in
-/// milliseconds. About the duration of one write.
+/// How often the coordinator of an eventual write checks, in milliseconds, whether the later write that has replaced it
+/// now outranks a concurrent write. It waits for that before it answers. This is about the duration of one write.
 pub(crate) const OVERTAKEN_LOOK_MS: u64 = 5;
 /// Least time that a forwarder waits for the coordinator of an eventual key before it tries the next, in milliseconds.
 pub(crate) const FORWARD_HOP_MS: u64 = 400;
@@ -203,7 +214,8 @@ pub(crate) const RUMOUR_HOPS_MAX: u8 = 16;
 /// How long a peer without a permanent link is probed after another node has reported it down or asked about it, in
 /// milliseconds. It outlasts the failure detector's verdict, and the time between two such questions.
 pub(crate) const RUMOUR_WATCH_MS: u64 = 2 * PEER_ASK_AGAIN_MS;
-/// How long a link to a distant peer stays open after a request, in milliseconds. No reply comes later.
+/// How long an on-demand link to a peer stays open after a request, in milliseconds. It exceeds the longest request
+/// timeout, so the link is not closed while a reply is still awaited.
 pub(crate) const LINK_IDLE_MS: u64 = gtstore_protocol::limits::REQUEST_TTL_MS_MAX as u64 + 5000;
 /// Most messages that wait for a link to open. They wait for two seconds at most.
 pub(crate) const HELD_MESSAGES_MAX: usize = 16_384;
@@ -215,10 +227,10 @@ pub(crate) const VISITS_AT_ONCE: usize = 8;
 pub(crate) const VISIT_AGAIN_MS: u64 = 60_000;
 /// One page of a key listing covers no further sector once it needs replies from this many nodes.
 pub(crate) const SCAN_NODES_MAX: usize = MESH_MEMBERS_MAX;
-/// Most keys that one page of a listing has read at once although their sectors lack a checkpoint. Each such read is a
-/// replicated write, so a page with more waits for the checkpoints.
+/// In a sector without a checkpoint, a listing may have to read a key to tell whether it exists, and each such read is
+/// a replicated write. A page that needs more such reads than this waits for the checkpoints instead.
 pub(crate) const SCAN_REWRITES_MAX: usize = 32;
-/// How long such a page waits before it is gathered again, in milliseconds.
+/// How long a page of a key listing waits for checkpoints before it is gathered again, in milliseconds.
 pub(crate) const SCAN_PAUSE_MS: u64 = 100;
 /// Most pauses of one page. They outlast [`COMPARE_RETRY_MS`], within which the repair of unequal copies begins.
 pub(crate) const SCAN_PAUSES_MAX: u8 = 15;
@@ -313,7 +325,10 @@ pub(crate) const PROPOSE_AGAIN_MS: (u64, u64) = (400, 2000);
 /// How long a leader waits for a register from its disk or its peers, in milliseconds. Half the default deadline leaves
 /// time for both.
 pub(crate) const FETCH_MS: u64 = 1000;
-/// Shards of one keyspace that go on after a loss within this many milliseconds are one event in the history.
+/// How often a new leader doubles its wait for the frames of earlier terms. The last wait carries the largest frame.
+pub(crate) const FRAME_FETCH_DOUBLINGS_MAX: u32 = 5;
+/// Losses of most copies of a keyspace's shards count as one event in the cluster's history if they come within this
+/// many milliseconds.
 pub(crate) const LOSS_EVENT_MS: u64 = 60_000;
 /// Least and most mean pause before an election, in milliseconds. It doubles with each term that fails in a row.
 pub(crate) const ELECTION_PAUSE_MS: (u64, u64) = (8, 128);
@@ -347,13 +362,30 @@ pub(crate) const JOB_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (8 << 20);
 const _: () = assert!(
     FRAME_BYTES_FULL + JOB_BYTES_MAX + REDIS_BATCH_REPLY_BYTES_MAX + (2 << 20) <= STRONG_FRAME_BYTES_MAX
 );
+/// A long step takes up to this many times its size in the memory of its leader: in the script, the pages, the frame,
+/// the log's buffer, the cache and the reply.
+pub(crate) const LONG_STEP_COPIES: u64 = 12;
+/// A long step takes up to this many times its size on the disk: as a frame, as pages, and for their headers and
+/// tombstones. It never takes that from the reserve.
+pub(crate) const LONG_STEP_DISK_COPIES: u64 = 3;
+/// How long a job that has announced a long step keeps other jobs from announcing theirs, in milliseconds. It runs
+/// after the next pause, unless it has ended.
+pub(crate) const LONG_STEP_TURN_MS: u64 = 50;
+/// How long a forwarder still waits after a leader's long step has ended, in milliseconds. The reply may be large.
+pub(crate) const LONG_STEP_REPLY_MS: u64 = 2000;
+/// The least rate at which an owner is expected to receive and log a large frame, in bytes per millisecond. The frame
+/// is not sent again before that time.
+pub const FRAME_BYTES_PER_MS: usize = 20_000;
+/// Most disk reads that one strong request waits for at once after it has read as many, so that a long step on cold
+/// pages starts over only a few times.
+pub(crate) const JOB_LOADS_LATER_MAX: usize = 8192;
 /// Most bytes that one request on several strong keys may read.
 pub(crate) const JOB_READ_BYTES_MAX: usize = 2 * JOB_BYTES_MAX;
 /// Most disk reads that one strong request waits for at once, and most pages of collections that it recovers from other
 /// owners at once.
 pub(crate) const JOB_LOADS_MAX: usize = 256;
-/// Least time that a job on several keys waits for a lock to end, in milliseconds. If it gave up and took locks itself
-/// at once, so would all jobs that follow it.
+/// Least time that a request on several keys waits for a transaction's lock to end, in milliseconds. After the wait it
+/// runs as a transaction with locks itself. Without the wait, those locks would force the next requests to do the same.
 pub(crate) const LOCK_WAIT_MS_MIN: u64 = 20;
 /// If Paxos rounds are slow, a request on several keys waits for a lock as long as this many rounds take.
 pub(crate) const LOCK_WAIT_ROUNDS: u64 = 3;
@@ -365,7 +397,8 @@ pub(crate) const QUEUE_LOOK_MS: u64 = 4;
 pub(crate) const STRONG_SWEEP_STEP_MS: u64 = 5;
 /// The pause between two passes of the sweep over strong shards, in milliseconds.
 pub(crate) const STRONG_SWEEP_PASS_MS: u64 = 1000;
-/// Longest time that one step of the sweep over strong shards waits for jobs on several shards, in milliseconds.
+/// Longest time that the background sweep over strong shards pauses for requests that wait for several shards at once,
+/// in milliseconds.
 pub(crate) const STRONG_SWEEP_YIELD_MS: u64 = 250;
 /// Most shards that one step of the sweep over strong shards tends. A shard that needs nothing counts as one key.
 pub(crate) const STRONG_SWEEP_SHARDS: usize = 128;
@@ -415,14 +448,18 @@ pub(crate) const INQUIRY_AGAIN_MS: u64 = 500;
 pub(crate) const LOCK_BREAK_MS: (u32, u32) = (1000, 5000);
 /// Most abandoned locks and transaction records that one scan of a shard passes on for cleanup.
 pub(crate) const STUCK_AT_ONCE: usize = 1024;
-/// How long a leader keeps a step of a transaction after its coordinator has last sent it, in milliseconds.
+/// How long a key's leader keeps a transaction's request, such as for a lock, after the coordinator has last sent it,
+/// in milliseconds.
 pub(crate) const STEP_MS: u64 = 1000;
-/// Least and most time after which an unanswered step is sent again, in milliseconds. It follows the latest phases.
+/// Least and most time after which a transaction's coordinator repeats an unanswered request to a key's leader, in
+/// milliseconds. Between them it follows the duration of the latest transactions' phases.
 pub(crate) const STEP_AGAIN_MS: (u64, u64) = (400, 800);
 const _: () = assert!(STEP_AGAIN_MS.1 < STEP_MS);
-/// Bytes of replies to steps that a leader sends at once. Further steps that read values are refused as overload.
+/// Bytes of replies that a leader sends to transactions' coordinators at once. Their further requests that read values
+/// are refused as overload.
 pub(crate) const STEP_REPLY_BYTES_MAX: usize = LINK_BYTES_MAX / 2;
-/// The pause before a refused step is sent to the next owner, in milliseconds. It doubles, up to four times.
+/// The pause before a transaction's refused request is sent to the key's next owner, in milliseconds. It doubles, up to
+/// four times.
 pub(crate) const STEP_PAUSE_MS: u64 = 10;
 /// Failures of one request to a key's leader at which an undecided transaction gives up and unlocks. That allows a try
 /// at each of three owners, and one more.
@@ -443,7 +480,8 @@ pub(crate) const MIRROR_IDLE_MS: u64 = 300_000;
 /// How long a forwarder waits for a silent leader that may be running the request's script, in milliseconds. A script
 /// takes at most 200 ms of CPU time, which lasts longer on a busy machine. A request then has half of its time left.
 pub(crate) const REDIS_SCRIPT_PATIENCE_MS: u64 = 1000;
-/// How long a claim on a key lasts at least and at most, in milliseconds. A write waits no longer than that for claims.
+/// Least and most time for which a leader reserves (claims) a key for a command that has met a conflict, in
+/// milliseconds. Other writes wait for such claims no longer than the second figure.
 pub const CLAIM_MS: (u16, u16) = (50, 1000);
 /// Most keys that are claimed at one leader. Beyond this, commands run without a claim.
 pub(crate) const CLAIMS_MAX: usize = 1 << 16;
@@ -462,8 +500,8 @@ const _: () = assert!(4 * REST_MS.1 < ABANDONED_MS);
 pub(crate) const LATENCY_WINDOW_MS: u64 = 750;
 /// How long an idle node remembers its last latencies, in milliseconds.
 pub(crate) const LATENCY_KEPT_MS: u64 = 10_000;
-/// Largest margin that a write needs before its deadline beyond its expected latency, in milliseconds: a turn of a busy
-/// machine.
+/// A write begins only if its expected latency and a margin fit before its deadline. This caps the margin, in
+/// milliseconds, at one turn of the event loop on a busy machine.
 pub(crate) const RESERVE_MARGIN_MS_MAX: u64 = 200;
 /// Least time that a move, a hint delivery or a repair waits for a reply, in milliseconds.
 pub(crate) const BULK_WAIT_MS_MIN: u64 = 1000;
@@ -523,7 +561,8 @@ pub(crate) const WAITERS_LOOKED_MAX: usize = 1024;
 /// three of its polls.
 pub(crate) const WAITER_LEASE_MS: u64 = 3500;
 /// How long an element is reserved for a blocked Redis command that was woken, in milliseconds, in addition to two
-/// Paxos rounds. A busy node needs less, and a stalled one holds the other commands up for at most twice as long.
+/// Paxos rounds. Even a busy node pops the element sooner. Reservations are also checked for expiry at this interval,
+/// so a stalled node can hold up the key's other blocked commands for twice this time.
 pub const WAITER_TURN_MS: u64 = 250;
 
 /// Longest wait of a poll for a changed key, in milliseconds. The polls of a watch that has ended stay for at most this

@@ -18,9 +18,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub struct Losses {
-    /// The shards whose loss the table may lack, each with the holders that have lost it.
+    /// The shards that have lost most of their copies, while the table may not record that yet. Each comes with the
+    /// owners whose copies are lost.
     unrecorded: BTreeMap<Shard, Vec<Actor>>,
-    /// When each keyspace last went on after a loss without stopping.
+    /// For each keyspace that keeps serving after it has lost most copies of a shard, when that last happened.
     passed: BTreeMap<KeyspaceId, Instant>,
 }
 
@@ -38,15 +39,15 @@ impl Env {
             || self.base.losses.of(id).any(|(sector, _)| self.awaits_record((id, sector)))
     }
 
-    /// Whether this node has found a loss of a shard that its table lacks. It does not lead the shard meanwhile: a
-    /// repair would remove the evidence.
+    /// Whether this node has found that a shard has lost most of its copies, and the table does not record that yet.
+    /// The node does not lead the shard meanwhile, because a repair would remove the evidence.
     #[inline]
     pub fn awaits_record(&self, shard: Shard) -> bool {
         self.base.losses.unrecorded.get(&shard).is_some_and(|holders| self.needs_record(shard, holders))
     }
 
-    /// Called when all owners of a shard have voted, the `learners` without a trusted copy. Returns whether that is a
-    /// loss which the table must record before the shard goes on.
+    /// Called when all owners of a shard have voted in an election. `learners` are those that may have lost data.
+    /// Returns whether the shard has lost its majority, and must stop until the table records that.
     pub fn stop_at_loss(&mut self, shard: Shard, learners: &[NodeId]) -> bool {
         let holders = self.lost_holders(shard, learners).filter(|it| self.needs_record(shard, it));
         let Some(holders) = holders.filter(|_| !self.is_planted(Mutant::GoOnAfterLoss)) else { return false };
@@ -85,8 +86,7 @@ impl Env {
             _ if node == self.me() => self.replica.identity.actor(),
             _ => Actor { node, incarnation: self.peers.life_of(node).unwrap_or_default() },
         };
-        let lost =
-            || table.sector(shard.1).holders(table.copies_of(shard.0).now.into()).filter(|&it| lacks(it));
+        let lost = || table.holders_of(shard).filter(|&it| lacks(it));
         let is_new = table.has_lost_majority(shard, lacks) && lost().any(|node| learners.contains(&node));
         is_new.then(|| lost().map(actor).collect())
     }

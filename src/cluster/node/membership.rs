@@ -223,7 +223,7 @@ impl Node {
         let Env { base, replica, .. } = &mut self.env;
         let known = (replica.identity.node, replica.identity.cluster_id);
         if known == (node, cluster_id) {
-            // Until it has a report, the manager shows the vitals of an earlier incarnation.
+            // Report at once, or the manager would go on showing the state that this node reported before its restart.
             return self.report();
         }
         if known.0 != NodeId(0) {
@@ -240,7 +240,8 @@ impl Node {
         if let Some(early) = base.view.join(node) {
             self.adopt(early.table, early.bytes);
         }
-        // The manager plans this node's share before the first report is due.
+        // Report the free space now, because the manager assigns sectors to this node before the first regular report
+        // is due.
         self.report_space();
     }
 

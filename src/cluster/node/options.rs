@@ -27,6 +27,8 @@ pub struct Options {
     /// The size of the pages of large collections. Only tests choose another than
     /// [`gtstore_values::limits::PAGE_BYTES`].
     pub page_bytes: usize,
+    /// The most bytes that a long step of Redis commands reads, changes or answers.
+    pub step_bytes: usize,
     /// Whether the node runs Lua scripts.
     pub runs_scripts: bool,
     /// Reads the thread's CPU time, to end a script whose steps take far longer than they should. Without this clock

@@ -127,7 +127,7 @@ impl From<RowId> for RequestId {
 
 impl From<RequestId> for RowId {
     fn from(id: RequestId) -> Self {
-        // Both halves of a u64: nothing is cut off.
+        // Each half of the u64 fits a u32, so the casts lose nothing.
         Self { slot: (id.0 & 0xffff_ffff) as u32, generation: (id.0 >> 32) as u32 }
     }
 }
@@ -190,7 +190,7 @@ impl Pending {
 
     /// Ends a row: its id will never find anything again.
     pub fn end(&mut self, id: RowId) {
-        // Generation 0 is that of the id which names no row.
+        // Skip generation 0, which is reserved for the default id that names no row.
         let generation = id.generation.wrapping_add(u32::from(!self.reuse_ids)).max(1);
         let Some(slot) = self.slot_mut(id) else { return };
         let ended = std::mem::replace(slot, Slot { generation, ..Slot::default() });

@@ -87,8 +87,8 @@ impl Node {
         let Env { base, replica, peers, .. } = &mut self.env;
         let life = named.first().map(|present| present.life).unwrap_or_default();
         if peers.callers.is_replaced(peer, life) {
-            // That process may have its place back. A probe finds out, and is answered even if the peer refuses this
-            // node too.
+            // Another process has replaced this one, but it may be back at the peer's address by now. A probe finds
+            // that out. The peer answers probes even if it takes this node for replaced too.
             if peers.is_unmet(peer) || peers.has_link(peer, Lane::Foreground) {
                 base.notify(peer, Lane::Foreground, PeerRequest::Probe { epoch: base.view.epoch() });
             }

@@ -12,11 +12,14 @@ use crate::limits::ABSENT_STALL_MS;
 use gtstore_protocol::types::{Health, NodeId};
 
 impl Node {
-    /// Notes a long stall before the first input after it. The node would otherwise take its terms back for the
-    /// requests that have waited in its sockets.
+    /// Detects that this process was stalled for long, before the first input after the stall is handled. Otherwise the
+    /// requests that have waited in its sockets would make it take over its former shards again, with outdated copies.
+    /// The other owners have waited for this node if a long step has stalled it.
     #[inline]
     pub(super) fn notice_stall(&mut self) {
-        if self.env.peers.schedule.overdue_us(self.env.now()) > Some(ABSENT_STALL_MS * 1000) {
+        if self.env.peers.schedule.overdue_us(self.env.now()) > Some(ABSENT_STALL_MS * 1000)
+            && !self.env.peers.is_busy(self.env.me(), self.env.now())
+        {
             self.note_absence();
         }
     }

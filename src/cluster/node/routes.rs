@@ -1,4 +1,4 @@
-//! What a request needs to know of its sector, computed once for each table.
+//! What a request needs to know of its shard's owners, computed once for each table.
 //!
 //! Sectors with the same owners get the same number, whatever the order of their slots. Their requests go to the same
 //! peers and count the same replies, so they can share a batch.
@@ -9,16 +9,17 @@ use gtstore_protocol::types::{Epoch, KeyspaceId, NodeId, SectorId, Shard};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-/// A sector, as seen from this node by a keyspace with a given number of copies.
+/// A shard, as seen from this node.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Route {
     pub conf_epoch: Epoch,
-    /// A number for the sector's set of slots. Within one table, sectors with the same owners have the same number.
+    /// A number for the shard's set of slots. Within one table, a keyspace's shards with the same owners have the same
+    /// number.
     pub owners: u32,
-    /// Strong keys can change together in one proposal if their sectors have the same group. A group is named by the
-    /// first sector with these owners. A moving sector is a group by itself.
+    /// Strong keys can change together in one proposal if their shards have the same group. A group is named by the
+    /// first sector with these owners. The shards whose home is a moving sector are a group by themselves.
     pub group: SectorId,
-    /// This node stores the sector. Both nodes of a moving slot do.
+    /// This node stores the shard. Both nodes of a moving slot do.
     pub is_owner: bool,
     /// This node has a complete copy, and so may coordinate.
     pub is_holder: bool,
@@ -29,37 +30,54 @@ pub struct Route {
 pub struct Routes {
     /// The routes, indexed by the present and the next number of copies, then by sector.
     routes: [[OnceCell<Vec<Route>>; REPLICAS_MAX + 1]; REPLICAS_MAX + 1],
+    /// The keyspaces whose placement is changing. Their owners are those of no sector.
+    relocations: OnceCell<BTreeMap<KeyspaceId, Relocation>>,
     /// By number of copies, then by sector: the holders in the order in which they lead the first strong keyspace.
     leaders: [OnceCell<Vec<Vec<NodeId>>>; REPLICAS_MAX + 1],
     /// The fallbacks, indexed by sector.
     fallbacks: OnceCell<Vec<OnceCell<Vec<NodeId>>>>,
 }
 
+/// The owners and routes of a keyspace whose placement is changing, indexed by sector.
+#[derive(Debug)]
+struct Relocation {
+    sectors: Vec<Sector>,
+    routes: Vec<Route>,
+}
+
 impl Routes {
-    /// The route of a sector for a keyspace with these copies; none if there is no such sector.
+    /// The route of a shard whose keyspace has these copies; none if there is no such sector.
     #[inline]
-    pub fn route(&self, table: &Table, me: NodeId, sector: SectorId, copies: Copies) -> Option<Route> {
+    pub fn route(&self, table: &Table, me: NodeId, shard: Shard, copies: Copies) -> Option<Route> {
+        if let Some(relocation) = self.relocation(table, me, shard.0) {
+            return relocation.routes.get(usize::from(shard.1.0)).copied();
+        }
         let routes = self.routes.get(usize::from(copies.now))?.get(usize::from(copies.next))?;
-        let routes = routes.get_or_init(|| routes_of(table, me, copies));
-        routes.get(usize::from(sector.0)).copied()
+        let routes = routes.get_or_init(|| routes_of(&table.sectors, me, copies));
+        routes.get(usize::from(table.home_of(shard).0)).copied()
+    }
+
+    /// The first `n` of the slots that `Table::slots_of` gives, without pairing nodes for each request.
+    #[inline]
+    pub fn slots<'a>(&'a self, table: &'a Table, me: NodeId, shard: Shard, n: u8) -> &'a [Slot] {
+        match self.relocation(table, me, shard.0) {
+            None => table.slots(table.home_of(shard), n),
+            Some(relocation) => relocation.sectors.get(usize::from(shard.1.0)).map_or(&[], |it| &it.slots),
+        }
     }
 
     /// The same nodes as `Sector::leaders` gives, without sorting for each request.
     #[inline]
-    pub fn leaders(
-        &self,
-        table: &Table,
-        (keyspace, sector): Shard,
-        n: u8,
-    ) -> impl Iterator<Item = NodeId> + use<'_> {
+    pub fn leaders(&self, table: &Table, shard: Shard, n: u8) -> impl Iterator<Item = NodeId> + use<'_> {
         let of_first = |sector: &Sector| sector.leaders(KeyspaceId::FIRST_STRONG, n.into()).collect();
         let all = self
             .leaders
             .get(usize::from(n))
             .map(|all| all.get_or_init(|| table.sectors.iter().map(of_first).collect()));
-        let nodes = all.and_then(|all| all.get(usize::from(sector.0))).map_or(&[][..], Vec::as_slice);
+        let nodes =
+            all.and_then(|all| all.get(usize::from(table.home_of(shard).0))).map_or(&[][..], Vec::as_slice);
         let (last, first) = nodes
-            .split_at(usize::from(keyspace.0.wrapping_sub(KeyspaceId::FIRST_STRONG.0)) % nodes.len().max(1));
+            .split_at(usize::from(shard.0.0.wrapping_sub(KeyspaceId::FIRST_STRONG.0)) % nodes.len().max(1));
         first.iter().chain(last).copied()
     }
 
@@ -68,13 +86,37 @@ impl Routes {
         let all = self.fallbacks.get_or_init(|| vec![OnceCell::new(); table.sectors.len()]);
         all.get(usize::from(sector.0)).map_or(&[], |known| known.get_or_init(|| table.fallbacks(sector)))
     }
+
+    #[inline]
+    fn relocation(&self, table: &Table, me: NodeId, keyspace: KeyspaceId) -> Option<&Relocation> {
+        if table.homes.next.is_empty() {
+            return None;
+        }
+        let all = || table.homes.next.keys().map(|&id| (id, Relocation::new(table, me, id))).collect();
+        self.relocations.get_or_init(all).get(&keyspace)
+    }
 }
 
-fn routes_of(table: &Table, me: NodeId, copies: Copies) -> Vec<Route> {
+impl Relocation {
+    fn new(table: &Table, me: NodeId, keyspace: KeyspaceId) -> Self {
+        let owners_of = |shard| Sector {
+            conf_epoch: table.home_sector(shard).conf_epoch,
+            slots: table.slots_of(shard).into_owned(),
+        };
+        let sectors: Vec<Sector> = table.sector_ids().map(|sector| owners_of((keyspace, sector))).collect();
+        let mut routes = routes_of(&sectors, me, table.copies_of(keyspace));
+        // All these moves end in one table. So shards that have the same slots now will always have the same owners.
+        routes.iter_mut().for_each(|route| route.group = SectorId(route.owners as u16));
+        Self { sectors, routes }
+    }
+}
+
+fn routes_of(sectors: &[Sector], me: NodeId, copies: Copies) -> Vec<Route> {
     let mut numbers = BTreeMap::new();
-    let routes = table.sectors.iter().zip(0..).map(|(sector, number)| {
+    let routes = sectors.iter().zip(0..).map(|(sector, number)| {
         let slots = || sector.slots.iter().take(copies.stored().into());
-        // While the number changes, the slots that count under both are not interchangeable with the others.
+        // While N changes, a slot that counts under both the old and the new N differs from one that counts under only
+        // one. So that is part of what sectors must share to get the same number.
         let in_both = copies.now.min(copies.next);
         let mut set: Vec<_> =
             slots().zip(0..).map(|(slot, at)| (slot.holder(), slot.nodes().last(), at < in_both)).collect();

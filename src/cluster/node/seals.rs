@@ -18,12 +18,12 @@ pub struct Seals {
     graces: BTreeMap<KeyspaceId, Grace>,
 }
 
-/// The time after a keyspace is closed to writes in which those in flight still get their votes.
+/// The grace period after a keyspace is closed to writes, in which writes that are already in flight still get this
+/// node's votes.
 #[derive(Debug)]
 struct Grace {
     until: Instant,
-    /// The epoch in which the keyspace was last closed to writes before this time, or 0. Leaders whose table is older
-    /// than that get no grace.
+    /// The epoch of the keyspace's previous closing, or 0. Leaders whose table is older than that get no grace period.
     earlier: Epoch,
 }
 
@@ -78,7 +78,8 @@ impl Env {
             Motion::Accept(frame) | Motion::Hold(frame) => deleted_in
                 .or_else(|| self.sealed_in(proposal.keyspace))
                 .is_some_and(|epoch| frame.epoch < epoch),
-            // A leader that has learned of the deletion since has dropped its reads.
+            // Refuse only a leader that does not know of the deletion yet. One that knows has refused the keyspace's
+            // reads itself.
             Motion::Confirm => {
                 deleted_in.is_some_and(|epoch| self.peers.heartbeat(from).vitals.epoch < epoch)
             }
@@ -87,7 +88,8 @@ impl Env {
         }
     }
 
-    /// The epoch in which a keyspace was last closed to writes, among the times whose grace has ended at this node.
+    /// The epoch in which a keyspace was last closed to writes. While the grace period for that closing lasts, the
+    /// epoch of the one before.
     #[inline]
     fn sealed_in(&self, keyspace: KeyspaceId) -> Option<Epoch> {
         let state =

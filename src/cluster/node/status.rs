@@ -121,17 +121,15 @@ impl Node {
     /// count.
     pub(super) fn storage_use(&self) -> StorageUse {
         let (me, DiskFigures { free, size, .. }) = (self.env.me(), self.env.replica.disk_figures());
-        let sectors =
-            (0..=u16::MAX).map(SectorId).zip(self.table().into_iter().flat_map(|table| &table.sectors));
-        let slots: Vec<(SectorId, usize)> = sectors
-            .filter_map(|(id, it)| Some((id, it.holders(usize::MAX).position(|node| node == me)?)))
-            .collect();
-        let named =
-            self.table().into_iter().flat_map(|table| &table.keyspaces).filter(|it| !it.1.is_draining());
-        let keyspaces = named.map(|(&keyspace, it)| {
+        let tables = self.table().into_iter();
+        let named = tables.flat_map(|table| table.keyspaces.iter().map(move |entry| (table, entry)));
+        let keyspaces = named.filter(|(_, entry)| !entry.1.is_draining()).map(|(table, (&keyspace, it))| {
             let mut sums = KeyspaceUse { keyspace, ..KeyspaceUse::default() };
-            for &(sector, _) in slots.iter().filter(|&&(_, slot)| slot < it.settings.n.into()) {
-                let weight = self.engine().weight((keyspace, sector));
+            let is_held = |&shard: &Shard| {
+                table.home_sector(shard).holders(it.settings.n.into()).any(|node| node == me)
+            };
+            for shard in table.sector_ids().map(|sector| (keyspace, sector)).filter(is_held) {
+                let weight = self.engine().weight(shard);
                 sums.sectors += 1;
                 sums.keys += weight.keys;
                 sums.bytes += weight.bytes;
@@ -164,11 +162,17 @@ impl Node {
         self.env.leader_of(shard)
     }
 
-    /// The group of a sector, for a keyspace with these copies. One batch can change any keys of one group.
+    /// The group of a shard whose keyspace has these copies. One batch can change any keys of one group.
     #[inline]
     #[must_use]
-    pub fn group_of(&self, sector: SectorId, copies: Copies) -> SectorId {
-        self.env.base.view.route(sector, copies).group
+    pub fn group_of(&self, shard: Shard, copies: Copies) -> SectorId {
+        self.env.base.view.route(shard, copies).group
+    }
+
+    /// False if it is known that no node has a subscriber for a message.
+    #[must_use]
+    pub fn may_be_heard(&self, message: &gtstore_protocol::wire::peer::Publication) -> bool {
+        self.env.base.listeners.may_hear(self.env.base.view.epoch(), message)
     }
 
     /// The size of the pages of large collections.
@@ -220,7 +224,8 @@ impl Node {
             .max(replica.trust.unreaped.len())
             .max(replica.voter.learning.len())
             .max(anti_entropy.sectors_uncompared(&self.env));
-        // Below level 11 a heartbeat cannot name memory, so peers are told of a low disk, which they treat alike.
+        // Below feature level 11 a heartbeat has no field for lack of memory. So it is reported as low disk space, to
+        // which peers react in the same way.
         let is_short_unsaid = replica.pressure().refuses_puts() && base.view.level() < Level::ELEVEN;
         Vitals {
             epoch: base.view.epoch(),
@@ -236,7 +241,9 @@ impl Node {
         }
     }
 
-    pub(super) fn self_report(&self) -> SelfReport {
+    /// The node's report on itself. Its server adds what the ports know.
+    #[must_use]
+    pub fn self_report(&self) -> SelfReport {
         let Env { base, replica, peers, .. } = &self.env;
         // Whether a shard in which this node may not vote yet waits for a move, a repair or an owner, and not for this
         // node's start.
@@ -249,7 +256,8 @@ impl Node {
         };
         let learners = replica.voter.learning.iter().filter(|&&shard| !is_held_up(shard)).count();
         let mut awaited = self.upkeep.anti_entropy.awaited(&self.env);
-        // A new member has nothing to compare, but needs its links, too.
+        // Also wait for the peers that have not replied since the start. A new member has no copies to compare, but is
+        // not ready without its links.
         awaited.extend(peers.all().filter(|&peer| peers.is_awaited(peer)));
         SelfReport {
             is_stopping: base.is_stopping,
@@ -261,6 +269,7 @@ impl Node {
             manager_clock_offset_ms: peers.clocks.manager_offset_ms(base.now),
             condition: self.condition(),
             memory: Some(replica.memory_figures()),
+            redis_refusals: None,
         }
     }
 
@@ -426,7 +435,8 @@ impl Node {
         if entries.len() > listed {
             entries.sort_by(|a, b| position_of(a.sector, &a.key).cmp(&position_of(b.sector, &b.key)));
             entries.dedup_by(|later, first| later.key == first.key);
-            // The page must not grow: its keys were counted.
+            // The entries from unapplied proposals may have made the page too long. Cut it back, and continue the next
+            // page at the cut.
             if let Some(last) =
                 entries.get(listed.max(DUMP_ENTRIES_MAX / 8) - 1).filter(|_| entries.len() > listed)
             {

@@ -11,7 +11,9 @@
 //! | [`events`] | what keyspace notifications say of a change |
 //! | [`pages`] | large collections, as trees of registers |
 //! | [`mirror`] | what a mirror reads and writes of a key and its pages |
+//! | [`rdb`] | the format of Redis' snapshots, and of DUMP and RESTORE |
 //! | `expiring` | the value of a hash whose fields expire |
+//! | [`step`] | how much one atomic step may read and write |
 //! | [`batch`] | the commands for one key, as its leader runs them |
 //! | [`runs`] | the commands of many connections for one group, as its leader runs them |
 
@@ -26,13 +28,16 @@ pub mod mirror;
 mod needs;
 pub mod pages;
 mod prefixed;
+pub mod rdb;
 pub mod register;
 pub mod reply;
 pub mod runs;
 pub mod scripts;
+pub mod step;
 pub mod table;
 
-pub use needs::{DATABASE_NAMES, need_to_hear};
+pub use needs::{DATABASE_NAMES, SWITCH_MASTER, need_to_hear};
 
-/// The version of Redis that is reported to clients. They choose their commands by it.
-pub const REDIS_VERSION: &str = "7.2.0";
+/// The version of Redis that is reported to clients. They choose their commands by it, and redis-py caches
+/// nothing below 7.4.
+pub const REDIS_VERSION: &str = "7.4.0";

@@ -18,15 +18,26 @@ pub(crate) const ABORTED_RUNS_MAX: usize = 128;
 /// Bytes of new values after which the commands of one MULTI may write no more, unless a single value may be longer.
 /// More could not be committed, and each further COPY, however short the command, would take more memory.
 pub(crate) const REDIS_CHANGED_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
-/// Most work of one Redis command or MULTI, in steps of about a nanosecond. If a node is busy for much longer, its
-/// peers take it for dead.
+/// Most work of one Redis command or MULTI in a short step, in steps of about a nanosecond. If a node is busy for much
+/// longer without notice, its peers take it for dead.
 pub(crate) const REDIS_STEPS_MAX: usize = 250_000_000;
+/// The work that a long step may do for each byte of its size, in steps of about a nanosecond. Moving a byte from a
+/// sorted set to a list through a script takes about that much.
+pub(crate) const LONG_STEPS_PER_BYTE: usize = 8;
+/// A long step may use one key for this many bytes of its size, which is about what a key takes in the leader's memory
+/// meanwhile.
+pub(crate) const LONG_STEP_BYTES_PER_KEY: usize = 1024;
+/// In a long step, a command that reads or adds new data earns its script this many times its own work. That covers
+/// what the script does with the data.
+pub(crate) const EARNED_PER_STEP: usize = 8;
+/// The work that a script earns for each further key, and for each such command, in steps of about a nanosecond.
+pub(crate) const EARNED_STEPS_MIN: usize = 20_000;
 /// The size of a collection's pages in bytes, and of the largest collection that stays in its key's value.
 pub const PAGE_BYTES: usize = 1024;
-/// Most bytes of collection pages that one command or MULTI reads, which takes some 30 ms. That is twice what its reply
-/// can hold.
+/// Most bytes of collection pages that a short step reads, which takes some 30 ms. That is twice what its reply can
+/// hold.
 pub(crate) const PAGES_READ_BYTES_MAX: usize = 16 << 20;
-/// Most bytes of collection pages that one command or MULTI writes. They must fit into one Paxos proposal.
+/// Most bytes of collection pages that a short step writes, beside one large element.
 pub(crate) const PAGES_WRITTEN_BYTES_MAX: usize = 6 << 20;
 /// A removal from a large collection rebuilds it from the remaining entries if it removes more bytes than the first
 /// number, and leaves at most the second.
@@ -43,7 +54,8 @@ pub(crate) const PURGED_AT_ONCE: usize = 64;
 /// Most bytes of collection pages that a mirror reads in one request. The key's leader gathers them without yielding to
 /// other requests.
 pub(crate) const MIRROR_READ_BYTES_MAX: usize = 512 << 10;
-/// A mirror copies a collection with fewer pages than this whole, since its changes would have nearly as many pages.
+/// The changed pages of a collection are tracked for a mirror only if it has at least this many pages. A smaller one is
+/// copied whole each time, since a change would touch nearly all of its pages anyway.
 pub(crate) const MIRROR_FOLLOWED_PAGES_MIN: usize = 8;
 /// The tombstones of collection pages become due for removal together, at this interval in milliseconds, because each
 /// removal pass scans their whole shard.
@@ -58,7 +70,12 @@ pub(crate) const STREAM_RECLAIMED_BYTES: usize = 2 << 20;
 /// Bytes of entries and new records at which XREAD and XREADGROUP end their reply, so that any backlog can be read.
 pub(crate) const STREAM_READ_BYTES: usize = 3 << 20;
 /// Longest name of a group or a consumer in bytes. Each pending entry stores its consumer's name twice.
-pub(crate) const STREAM_NAME_BYTES_MAX: usize = 1024;
+pub const STREAM_NAME_BYTES_MAX: usize = 1024;
+/// Largest listpack or ziplist of a snapshot or a payload in bytes. Each is held in memory whole. Redis normally keeps
+/// them to a few KiB.
+pub(crate) const RDB_PACKED_BYTES_MAX: usize = 4 * LARGE_VALUE_BYTES_MAX;
+/// Most bytes of memory for the decoded value of a RESTORE. A compressed payload may grow a hundredfold.
+pub(crate) const RESTORED_BYTES_MAX: usize = gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
 /// The highest COUNT that has an effect in HSCAN, SSCAN and ZSCAN.
 pub(crate) const SCANNED_ENTRIES_MAX: usize = 10_000;
 /// Longest pattern of KEYS, MATCH and the like, in bytes. A match may take this many steps for each byte of a name.
@@ -69,12 +86,13 @@ pub(crate) const REDIS_PICKS_MAX: usize = 100_000;
 pub(crate) const REDIS_SCRIPT_BYTES_MAX: usize = gtstore_lua::limits::SCRIPT_BYTES_MAX;
 /// Bytes of scripts that a node keeps in memory, as texts and again compiled. One that was dropped is fetched again.
 pub(crate) const REDIS_SCRIPTS_BYTES: usize = 16 << 20;
-/// Most work of a script with the commands that it calls, in steps of about a nanosecond. The node serves nobody else
-/// meanwhile.
+/// Most work of a script with the commands that it calls, in steps of about a nanosecond, unless it earns more in a
+/// long step. The node serves nobody else meanwhile.
 pub(crate) const REDIS_SCRIPT_STEPS_MAX: usize = 100_000_000;
 /// Most memory that a script takes, in bytes.
 pub(crate) const REDIS_SCRIPT_MEMORY_BYTES_MAX: usize = 64 << 20;
-/// Most bytes of one command that a script calls. Its words may all be one long string, of which each is a copy.
+/// Most bytes of one command that a script calls. Each argument is copied, so a script could otherwise exhaust the
+/// memory by passing one long string many times.
 pub(crate) const REDIS_SCRIPT_CALL_BYTES_MAX: usize = 16 << 20;
 /// Most bytes of the messages that a script publishes. They travel with its reply.
 pub(crate) const REDIS_SCRIPT_PUBLISHED_BYTES_MAX: usize = 4 << 20;

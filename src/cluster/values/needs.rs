@@ -6,7 +6,7 @@ use super::commands::glob;
 use super::commands::scan::Scan;
 use super::table::{Class, Database, Flags, Own, PubSub, Right};
 use bytes::Bytes;
-use gtstore_access::{CHANNELS, Keys, Need};
+use gtstore_access::{CHANNELS, Keys, Need, Role};
 use gtstore_protocol::wire::peer::Topic;
 use smallvec::{SmallVec, smallvec};
 
@@ -14,6 +14,23 @@ use smallvec::{SmallVec, smallvec};
 pub const DATABASE_NAMES: [&str; 16] = [
     "redis-0", "redis-1", "redis-2", "redis-3", "redis-4", "redis-5", "redis-6", "redis-7", "redis-8",
     "redis-9", "redis-10", "redis-11", "redis-12", "redis-13", "redis-14", "redis-15",
+];
+
+/// The channel on which a sentinel tells of a new master.
+pub const SWITCH_MASTER: &str = "+switch-master";
+
+/// The channels to which Sentinel's clients subscribe, often with one command. A login is enough to hear them.
+const SENTINEL_CHANNELS: [&str; 10] = [
+    SWITCH_MASTER,
+    "+odown",
+    "-odown",
+    "+reboot",
+    "+replica-reconf-done",
+    "+sdown",
+    "-sdown",
+    "+sentinel",
+    "+slave",
+    "+slave-reconf-done",
 ];
 
 impl Call {
@@ -58,6 +75,8 @@ impl Call {
             return Vec::new();
         };
         match command {
+            // Clients follow this message to the address that it names, and log in there.
+            PubSub::Publish(_) if first == SWITCH_MASTER => vec![Need::Role(Role::Cluster)],
             PubSub::Publish(_) => vec![Need::Write(Keys::One(CHANNELS, first))],
             PubSub::Subscribe(topic) => {
                 std::iter::once(first).chain(rest).map(|name| need_to_hear(topic, name)).collect()
@@ -93,8 +112,9 @@ impl Call {
 /// What a subscription to a channel or a pattern needs.
 #[must_use]
 pub fn need_to_hear(topic: Topic, name: &[u8]) -> Need<'_> {
-    Need::Read(match topic {
-        Topic::Channel | Topic::ShardChannel => Keys::One(CHANNELS, name),
-        Topic::Pattern => Keys::Prefix(CHANNELS, glob::plain_prefix(name)),
-    })
+    match topic {
+        Topic::Channel if SENTINEL_CHANNELS.iter().any(|channel| channel.as_bytes() == name) => Need::Login,
+        Topic::Channel | Topic::ShardChannel => Need::Read(Keys::One(CHANNELS, name)),
+        Topic::Pattern => Need::Read(Keys::Prefix(CHANNELS, glob::plain_prefix(name))),
+    }
 }

@@ -22,8 +22,8 @@ use bytes::{Buf, Bytes};
 use gtstore_protocol::certificate::Certificate;
 use gtstore_protocol::limits::{
     CLIENT_BODY_BYTES_MAX, FRAME_BYTES_FREE, GROUP_BODY_BYTES_MAX, LARGE_CLIENT_BODY_BYTES_MAX,
-    LARGE_WRITE_BYTES_MIN, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN,
-    REPLY_BYTES_HIGH, REQUESTS_PER_CONNECTION_PER_TURN,
+    LARGE_WRITE_BYTES_MIN, LONG_BODY_BYTES_MAX, MANAGER_BODY_BYTES_MAX, PEER_BODY_BYTES_MAX,
+    READ_BYTES_PER_TURN, REPLY_BYTES_HIGH, REQUESTS_PER_CONNECTION_PER_TURN,
 };
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::RequestId;
@@ -214,7 +214,8 @@ impl Budget {
 fn request_cap(role: Role) -> usize {
     match role {
         Role::Client(_) => CLIENT_BODY_BYTES_MAX,
-        Role::Peer(_) | Role::PeerBulk(_) => PEER_BODY_BYTES_MAX,
+        Role::Peer(_) => LONG_BODY_BYTES_MAX,
+        Role::PeerBulk(_) => PEER_BODY_BYTES_MAX,
         Role::Member(_) => MANAGER_BODY_BYTES_MAX,
         Role::Manager => GROUP_BODY_BYTES_MAX,
         Role::Applicant => APPLICATION_BYTES_MAX,
@@ -224,7 +225,8 @@ fn request_cap(role: Role) -> usize {
 /// Maximum reply body, in bytes, to a dialer of this role.
 pub(super) fn reply_cap(role: Role) -> usize {
     match role {
-        Role::Client(_) | Role::Peer(_) | Role::PeerBulk(_) | Role::Applicant => REPLY_BODY_BYTES_MAX,
+        Role::Peer(_) => LONG_BODY_BYTES_MAX,
+        Role::Client(_) | Role::PeerBulk(_) | Role::Applicant => REPLY_BODY_BYTES_MAX,
         Role::Member(_) => MANAGER_BODY_BYTES_MAX,
         Role::Manager => GROUP_BODY_BYTES_MAX,
     }
@@ -401,7 +403,8 @@ impl Conn {
                 return Ok(());
             }
         }
-        if !self.queue.is_empty() {
+        let has_backlog = !self.queue.is_empty();
+        if has_backlog {
             // A backlog may stay for long, and only its length counts against the cap.
             self.writer.shrink_to_fit();
         }
@@ -409,6 +412,10 @@ impl Conn {
             self.queue_bytes += chunk.len();
             self.queue.push_back(chunk);
         });
+        if has_backlog {
+            // A buffer of a guessed size would be shrunk next time, and leave a hole in the heap that no chunk fits.
+            self.writer.release_above(0);
+        }
         self.forget(written);
         while !self.queue.is_empty() {
             match self.write_many() {

@@ -21,6 +21,7 @@ use std::sync::Arc;
 /// back to an unencrypted connection. `Debug` shows no secret.
 ///
 /// ```no_run
+/// # mod gtstore { pub use gtstore_client as client; }
 /// use gtstore::client::{Credentials, Store};
 ///
 /// # fn main() -> Result<(), gtstore::client::Error> {

@@ -54,7 +54,8 @@ impl Search {
         }
     }
 
-    /// The result of the last whole pass and true, or the partial result of the first pass and false.
+    /// The largest keys found, and whether a pass over the whole index has finished. Until one has, the keys are the
+    /// partial result of the first pass.
     pub(super) fn found(&self) -> (&Found, bool) {
         (self.finished.as_ref().unwrap_or(&self.pass.found), self.finished.is_some())
     }

@@ -65,7 +65,8 @@ impl Authenticator {
         let digest = text.as_ref().map(Digest::of);
         let is_same =
             std::mem::replace(header, digest) == digest || self.options.planted.is(Mutant::KeepHttpLogin);
-        // While a request waits, the caller is still that of the header before it.
+        // The session's caller can be reused only if no earlier request still waits for its login. While one waits,
+        // `header` is already that request's, but the caller still belongs to the previous header.
         let is_known = waiting.replace(asked).is_none() && is_same && session.caller.refusal().is_none();
         if is_known {
             if let Some(id) = session.ticket {

@@ -58,7 +58,7 @@ pub struct Authenticator {
     passwords: Passwords,
     tickets: Tickets,
     searches: Searches,
-    /// What the gateway has yet to ask of the other servers.
+    /// The web console's login tickets that the gateway must still send to the other servers, or fetch from them.
     errands: Vec<Errand>,
     gate: Gate,
     /// The name in the certificates of servers.

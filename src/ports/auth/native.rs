@@ -121,11 +121,15 @@ pub fn permit(caller: &Caller, request: &Request<'_>) -> Result<(), Refusal> {
     let role = |action, role| caller.permit(action, &[Need::Role(role)]);
     match request {
         Request::Data(_, data) => permit_data(caller, &data.borrowed()),
-        // Rights go by a keyspace's name, so a new name could hand its keys to anybody.
+        // Rights are granted by keyspace name, so a rename could give any user access to the keyspace's keys. It
+        // therefore needs the rights to all keys too.
         Request::EditKeyspace(_, Edit::Rename(_) | Edit::RenameSealed { .. }) => {
             role("keyspace", Role::Keyspaces).and_then(|()| caller.require("keyspace", &EVERYTHING))
         }
-        Request::EditKeyspace(_, Edit::Delete | Edit::Set(_) | Edit::Resize(_) | Edit::Limit(_))
+        Request::EditKeyspace(
+            _,
+            Edit::Delete | Edit::Set(_) | Edit::Resize(_) | Edit::Limit(_) | Edit::Place(_),
+        )
         | Request::EditKeyspace(_, Edit::Seal(_) | Edit::DeleteSealed { .. } | Edit::AcceptLoss(_))
         | Request::CreateKeyspace(..) => role("keyspace", Role::Keyspaces),
         Request::Erasure(request) => match request.as_ref().map(|request| &request.ask) {
@@ -247,7 +251,8 @@ pub fn permit_erasure(
     all.try_for_each(|keys| caller.require("erase", &[Need::Write(keys), Need::Read(keys)]))
 }
 
-/// The audit's action and detail for an erasure. They name no key.
+/// The action and the detail text that the audit trail records for an erasure. They name only the keyspace, so that no
+/// erased key stays in the trail.
 pub fn erasure_change(keyspace: &str) -> (&'static str, String) {
     ("erase", format!("keys of {}", Keys::One(keyspace, &[]).keyspace()))
 }
@@ -289,6 +294,7 @@ pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static 
                 Edit::Rename(new) | Edit::RenameSealed { name: new, .. } => format!("rename {name} to {new}"),
                 Edit::AcceptLoss(seen) => format!("accept-loss {name} up to epoch {seen}"),
                 Edit::Limit(limits) => format!("set {name}: {limits}"),
+                Edit::Place(placement) => format!("set {name}: placement {placement}"),
                 Edit::Set(set) | Edit::Resize(set) => {
                     format!("set {name}: n {}, r {}, w {}, {}", set.n, set.r, set.w, set.durability)
                 }

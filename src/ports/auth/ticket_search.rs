@@ -1,6 +1,7 @@
 //! Holds the requests whose ticket this server lacks, while the other servers are asked for it.
 //!
-//! A server lacks a ticket after a restart, or if a request overtakes the message that brings the ticket.
+//! A ticket is a secret that `/v1/session` gives out, and that stands for a password or token. A server lacks a ticket
+//! after a restart, or if a request overtakes the message that brings the ticket.
 
 use super::tickets::Errand;
 use super::{Authenticator, Context};
@@ -47,7 +48,7 @@ impl Authenticator {
         true
     }
 
-    /// Ends the search for a ticket, if there is one. Its requests go on in the next turn.
+    /// Ends the search for a ticket, if one is running. The requests that wait for it resume in the next turn.
     pub(crate) fn end_search(&mut self, now: Instant, id: TicketId) {
         if let Some(search) = self.searches.running.get_mut(&id) {
             search.until = now;

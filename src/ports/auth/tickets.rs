@@ -24,7 +24,8 @@ pub(super) struct Tickets {
     closed: BTreeMap<TicketId, Instant>,
     /// This process's issuer number, once it has issued a ticket.
     issuer: Option<u32>,
-    /// A lower bound on when the first ticket expires, or the sessions of a removed one must be ended.
+    /// When `expire_tickets` must next run: no later than the earliest expiry of a ticket, and at once after a ticket
+    /// was removed, so that its sessions end.
     first_end: Option<Instant>,
 }
 
@@ -49,7 +50,7 @@ pub(super) enum Redeemed {
     Unknown,
 }
 
-/// What the gateway is to ask of all servers.
+/// A request about a ticket (a login of the web console) that the gateway is to send to all servers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Errand {
     /// Take this ticket, which is new or in use.
@@ -99,9 +100,10 @@ impl Tickets {
         }
     }
 
-    /// Records the result of checking a ticket's login, and returns the login that counts. The ticket may have ended
-    /// during the check, a new user may have got the name and the password, or the password may have been changed and
-    /// changed back. A refusal is not kept, because this server's access list may be behind.
+    /// Stores the result of checking a ticket's password or token, and returns the login that the request gets. A
+    /// correct password is still refused if the ticket has ended during the check, if the user's name now belongs to a
+    /// new user, or if the password was changed since and changed back. A refusal is not stored, because this server's
+    /// access list may be out of date.
     pub(super) fn note_checked(&mut self, id: TicketId, login: Shown) -> Shown {
         let is_of = |ticket: &Ticket| match login {
             Shown::Password { user, hash } => user == ticket.user && hash.salt() == ticket.salt,

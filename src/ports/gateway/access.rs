@@ -81,7 +81,8 @@ fn to_https(request: &Request) -> Option<Response> {
     (is_browser && request.target() == "/").then(|| response.with("Location", &url))
 }
 
-/// Checks the calls of one step. If one is refused, none is made.
+/// Checks the caller's rights to calls that an HTTP request is about to make together. If one is refused, none is made.
+/// Otherwise they are audited, and counted against the caller's rate limits.
 pub(super) fn permit(caller: &Caller, now: Instant, calls: &[Call]) -> Result<(), Response> {
     let permit = |call: &Call| match call {
         Call::Get { item } => caller.permit("get", &[Need::Read(keys(item))]),

@@ -20,7 +20,16 @@ use gtstore_protocol::wire::group::GroupView;
 
 /// `GET /v1/cluster/health`: what `gtstore health` says, with the state of each server.
 pub(super) fn health() -> Answered {
-    ask_survey(Listing::Always, |survey| respond(json_outlook(&survey)))
+    ask_survey(Listing::Always, |mut survey| {
+        Next::with_caller(move |caller| {
+            // The other nodes have answered this server, and not its caller.
+            let has_refusals = survey::answered(&survey.reports).any(|(_, it)| it.redis_refusals.is_some());
+            if has_refusals && caller.is_some_and(|caller| !caller.may_observe("health")) {
+                survey.forget_refused_keys();
+            }
+            respond(json_outlook(&survey))
+        })
+    })
 }
 
 /// Surveys the nodes and the manager, and continues with the diagnosis.
@@ -76,12 +85,14 @@ pub(super) fn alive() -> Answered {
     Ok(Next::Respond(ok()))
 }
 
-/// `GET /readyz`: whether this process should be sent requests and can cover for another's stop, and if not, why.
+/// `GET /readyz`: whether this process is ready, and if not, why. A ready process can serve requests, and can stand in
+/// for another one that is stopped next.
 pub(super) fn ready() -> Answered {
     ask_readiness(|_, verdict| Ok(Next::Respond(readiness(verdict))))
 }
 
-/// `GET /readyz/drain`: as `/readyz`, but one of the nodes that refuse puts is not ready.
+/// `GET /readyz/drain`: like `/readyz`, but if nodes refuse puts for lack of room, the one with the lowest number
+/// reports that it is not ready. That holds up a drain.
 pub(super) fn ready_for_drain() -> Answered {
     ask_readiness(|facts, verdict| {
         let Some(earlier) = facts.earlier_owners().filter(|_| verdict.reasons.is_empty()) else {
@@ -124,7 +135,8 @@ pub(super) fn ask_readiness(then: impl FnOnce(Facts, Verdict) -> Answered + Send
         }
         let question = survey::status();
         Next::ask(question.call(Target::Manager), READY_WAIT_MS, move |gateway, now, outcome| {
-            // A manager that was started with an empty directory knows nothing of this cluster.
+            // Ignore a manager with another cluster id. It was started with an empty directory, and knows nothing of
+            // this cluster.
             facts.manager =
                 question.read(outcome).ok().filter(|view| view.cluster_id == facts.status.cluster_id);
             judge(gateway, now, facts)

@@ -13,7 +13,9 @@ use gtstore_admin::ranges::Owned;
 use gtstore_admin::rights::json_rights;
 use gtstore_admin::survey::{self, Replies, Roster, answered};
 use gtstore_admin::usage::json_usage;
+use gtstore_protocol::client::KeyspaceInfo;
 use gtstore_protocol::client::Target;
+use gtstore_protocol::client::keyspaces::KeyspaceDetails;
 use gtstore_protocol::http::{Method, Request};
 use gtstore_protocol::ring::{Sector, Table};
 use gtstore_protocol::types::{NodeId, SectorId};
@@ -51,10 +53,8 @@ pub(super) fn status() -> Answered {
 /// `GET /v1/keyspaces`.
 pub(super) fn keyspaces() -> Answered {
     ask_table(|_, _, table| {
-        let all = table.keyspaces.iter();
-        let all = all.map(|(id, keyspace)| {
-            json_keyspace(id.0, &keyspace.name, (&keyspace.settings, table.next_n(*id)), table.limits_of(*id))
-                .into()
+        let all = table.keyspaces.iter().map(|(&id, keyspace)| {
+            json_keyspace(&KeyspaceInfo::new((id, keyspace)), KeyspaceDetails::of(&table, id)).into()
         });
         respond(all.collect::<Vec<Value>>())
     })

@@ -22,12 +22,13 @@ pub(super) fn ask_contact(then: impl FnOnce(Now, Contact) -> Answered + Send + '
     })
 }
 
-/// Takes the steps of a procedure with the caller's rights, and continues with its result.
+/// Sends the requests of an administrative procedure with the caller's rights, until it ends. Then continues with its
+/// result.
 pub(super) fn run<T: 'static>(step: Step<T>, then: impl FnOnce(T) -> Answered + Send + 'static) -> Answered {
     take(step.map(then))
 }
 
-/// Takes the steps of a procedure whose result is the request's next action.
+/// Runs an administrative procedure to its end. Its result is the next action for the HTTP request.
 fn take(step: Step<Answered>) -> Answered {
     match step {
         Step::Calls { calls, timeout_ms, next } => {

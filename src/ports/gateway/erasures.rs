@@ -119,7 +119,8 @@ impl Erasures {
 }
 
 impl Gateway {
-    /// A piece of the report in JSON of an erasure that this server has begun, for another server.
+    /// One chunk, from byte `from` on, of the JSON report of an erasure that this server has begun. Another server
+    /// fetches the report this way. `None` if the erasure is not known here.
     pub(crate) fn erasure_report(&self, id: u128, from: u32) -> Option<Bytes> {
         let report = format!("{}\n", Value::Object(self.erasures.own_report(id)?));
         let rest = report.as_bytes().get(from as usize..)?;
@@ -176,7 +177,8 @@ fn fetch_report(id: u128, mut text: Vec<u8>) -> Answered {
     })
 }
 
-/// The piece of a report among the replies of all servers. A silent server may still be running the erasure.
+/// Finds the chunk of an erasure's report among the replies of all servers. If none has it, the error is 404, or 503 if
+/// a server has not replied, since that one may be running the erasure.
 fn piece_among(replies: &[Result<Told, NoReply>]) -> Result<&Bytes, Response> {
     let piece = replies.iter().find_map(|reply| {
         let Ok(Told::Erasure { report }) = reply else { return None };

@@ -84,8 +84,8 @@ impl Events {
         })
     }
 
-    /// The events after id `since`, and the id to pass next time. That never falls, also if `since` is another
-    /// server's.
+    /// Responds with the events after id `since`, and the id that the client should pass next time. That id is never
+    /// below `since`, even if the client got `since` from another server.
     fn list(&self, since: u64) -> Response {
         let news = self.log.iter().filter(|entry| entry.0 > since).map(|entry| entry.1.clone());
         let until = self.log.back().map_or(0, |last| last.0).max(since);

@@ -171,10 +171,10 @@ pub(super) fn owners(key: Key, mut params: Params) -> Answered {
     let name: String = params.parsed("keyspace")?.unwrap_or_default();
     params.finish()?;
     ask_table(move |_, _, table| {
-        let Some((_, keyspace)) = table.keyspace(&name) else {
+        let Some((id, _)) = table.keyspace(&name) else {
             return Err(no_keyspace());
         };
-        respond(json_owners(&table, keyspace.settings.n, &key))
+        respond(json_owners(&table, id, &key))
     })
 }
 

@@ -6,12 +6,12 @@ use super::params::Params;
 use super::problem::{failed, other_method, problem, wrong};
 use super::{Answered, Next, access};
 use gtstore_admin::json::json_keyspace;
-use gtstore_protocol::client::keyspaces::{KeyspaceCall, Progress};
+use gtstore_protocol::client::keyspaces::{KeyspaceCall, KeyspaceDetails, Progress};
 use gtstore_protocol::client::{Error, KeyspaceInfo, Target};
 use gtstore_protocol::http::{Method, Request, Response};
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::ring::{
-    Conflict, Durability, Edit, KeyspaceLimits, KeyspaceSettings, LimitsChoice, SettingsChoice, Table,
+    Conflict, Durability, Edit, KeyspaceSettings, LimitsChoice, SettingsChoice, Table,
 };
 use gtstore_protocol::text::size;
 use gtstore_protocol::types::Epoch;
@@ -35,9 +35,8 @@ pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> An
         None if matches!(method, Method::Get | Method::Head) => {
             params.finish()?;
             ask_table(move |_, _, table| {
-                let next_n = table.keyspace(&name).and_then(|(id, _)| table.next_n(id));
                 let keyspace = KeyspaceInfo::named(&table, &name).map_err(|error| failed(&error))?;
-                respond_with(keyspace, next_n, table.limits_named(&name))
+                respond(json_keyspace(&keyspace, KeyspaceDetails::of(&table, keyspace.id)))
             })
         }
         None if method == Method::Put => {
@@ -59,6 +58,12 @@ pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> An
         Some("accept-loss") => {
             let seen = params.parsed("epoch")?.map(Epoch);
             change(params, move |table| KeyspaceCall::accept_loss(table, &name, seen))
+        }
+        Some(_) if let Some(placement) = params.parsed("placement")? => {
+            if (choice(&mut params)?, limits(&mut params)?) != Default::default() {
+                return Err(wrong("change the placement in a request of its own"));
+            }
+            change(params, move |table| KeyspaceCall::edit(table, &name, &Edit::Place(placement)))
         }
         Some(_) => {
             let (choice, limits) = (choice(&mut params)?, limits(&mut params)?);
@@ -110,16 +115,11 @@ fn carry_out(call: KeyspaceCall, table: Table) -> Answered {
             caller.changed_cluster(action, detail);
         }
         Next::ask(call.call(), 0, move |_, _, outcome| {
-            let (next_n, limits) = (call.next_n(), call.limits());
+            let details = call.details();
             match call.finish(outcome).map_err(|error| failed(&error))? {
                 Progress::Next(call) => carry_out(*call, table),
-                Progress::Done(keyspace) => respond_with(keyspace, next_n, limits),
+                Progress::Done(keyspace) => respond(json_keyspace(&keyspace, details)),
             }
         })
     })
-}
-
-fn respond_with(keyspace: KeyspaceInfo, next_n: Option<u8>, limits: KeyspaceLimits) -> Answered {
-    let KeyspaceInfo { id, name, settings, .. } = keyspace;
-    respond(json_keyspace(id.0, &name, (&settings, next_n), limits))
 }

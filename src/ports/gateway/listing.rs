@@ -22,7 +22,8 @@ use serde_json::Value;
 
 const KEYS_DEFAULT: u32 = 100;
 const KEYS_MAX: u32 = 1000;
-/// Rounds after which a request that has found some keys returns a short page and a cursor.
+/// After this many rounds of scans at the nodes, a request that has found some keys returns them with a cursor,
+/// although its page is not full.
 const ROUNDS_MAX: u16 = 20;
 /// Most rounds while no key has been found; [`IN_VAIN_MS`] limits the time in that case. Each round scans
 /// `DUMP_LOOKED_MAX` keys per node.

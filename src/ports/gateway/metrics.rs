@@ -238,6 +238,9 @@ impl Text {
         self.by("gtstore_redis_commands_total", "Redis commands that were answered.", "command", calls);
         let help = "Replies to Redis clients that were errors, callers' mistakes included.";
         self.one("gtstore_redis_errors_total", help, redis.errors);
+        let help =
+            "Redis commands that a limit has refused. 'gtstore health' shows the latest, with its key.";
+        self.by("gtstore_redis_refused_total", help, "limit", redis.refusals.totals());
         let help = "Redis connections that were closed for a malformed, too large or too slow request.";
         self.one("gtstore_redis_protocol_errors_total", help, redis.protocol_errors);
         let help = "Bytes of Redis requests that are arriving, queued or in flight.";
@@ -252,8 +255,8 @@ impl Text {
             "Pub/sub messages that clients have published here, and that were written to subscribers here.";
         self.by("gtstore_redis_messages_total", help, "kind", messages);
         let closed = |reason| (reason, redis.closed_subscribers.get(reason).copied().unwrap_or(0));
-        let help = "Subscribers that were closed: they may have missed a message, or for a slow pattern, a lost \
-                    right or unread messages.";
+        let help = "Subscribers and tracking clients that were closed: they may have missed a message, or for a slow \
+                    pattern, a lost right or unread messages.";
         let reasons = ["missed", "pattern", "rights", "unread"];
         self.by("gtstore_redis_subscribers_closed_total", help, "reason", reasons.map(closed));
         let help = "Time from the start of a Redis command on data to its reply.";

@@ -249,7 +249,7 @@ struct Asked {
 /// A continuation that receives the outcomes in the order of their calls.
 type Then = Box<dyn FnOnce(&mut Gateway, Now, Vec<Outcome>) -> Answered + Send>;
 
-/// The result of a step: the next action, or an error response.
+/// The result of a handler or of one of its continuations: the next action, or an error response.
 type Answered = Result<Next, Response>;
 
 /// The next action for a request.

@@ -47,7 +47,7 @@ pub(super) fn ask_servers(
 }
 
 /// Puts a question about an HTTP client's erasure or login to all servers, and continues with their replies. Below
-/// level 11 a server may not know the question, so none is asked.
+/// cluster level (feature version) 11 a server may not understand the question, so none is asked.
 pub(super) fn ask_gateways(
     ask: Ask,
     then: impl FnOnce(Vec<Result<Told, NoReply>>) -> Answered + Send + 'static,

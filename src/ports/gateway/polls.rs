@@ -56,7 +56,8 @@ impl Polls {
 }
 
 impl Gateway {
-    /// Replaces a poll's first step if another poll already has the answer, or is fetching it.
+    /// Lets a poll of the web console use the answer that another poll has fetched, or is fetching. Otherwise returns
+    /// `next`, the action that the route's handler has chosen.
     pub(super) fn join_poll(
         &mut self,
         now: Now,
@@ -94,7 +95,8 @@ impl Gateway {
         next
     }
 
-    /// Gives a response to the polls that wait for it. A connection has one request at a time.
+    /// Passes the response on `conn` to the polls that wait for it, and shares it with later ones if it is a success.
+    /// `conn` identifies the request, because a connection has only one in progress at a time.
     pub(super) fn end_poll(&mut self, now: Now, conn: ConnId, response: &Response, out: &mut Vec<Output>) {
         if self.polls.changes.remove(&conn) {
             self.polls.outdate();

@@ -3,7 +3,7 @@
 
 use super::entry::{Event, Intent, Tone};
 use gtstore_admin::standing::word;
-use gtstore_protocol::ring::{MemberState, Table};
+use gtstore_protocol::ring::{MemberState, Placement, Table};
 use gtstore_protocol::types::{Health, KeyspaceId, NodeId, Room};
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 use std::collections::BTreeMap;
@@ -78,7 +78,12 @@ fn of_keyspace(before: &Table, now: &Table, id: KeyspaceId) -> Option<Deed> {
         let (set, n) = (&keyspace.settings, table.next_n(id).unwrap_or(keyspace.settings.n));
         let kind = if id.is_strong() { "strong".to_owned() } else { format!("R {}, W {}", set.r, set.w) };
         let limits = table.limits.get(&id).map(|limits| format!(", {limits}")).unwrap_or_default();
-        Some((keyspace.name.as_str(), format!("N {n}, {kind}, durability {}{limits}", set.durability)))
+        let is_together = table.next_placement(id).unwrap_or(table.placement_of(id)) == Placement::Together;
+        let placement = if is_together { ", together" } else { "" };
+        Some((
+            keyspace.name.as_str(),
+            format!("N {n}, {kind}, durability {}{placement}{limits}", set.durability),
+        ))
     });
     let deed = |command: &str, verb: &str, name: &str, rest: &str| {
         Deed::new("keyspace", &format!("{command} {name}"), (verb, &format!("keyspace {name}")), rest)

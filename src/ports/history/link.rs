@@ -57,7 +57,7 @@ impl Link {
 
     /// The entries for the next message; `None` if no message is due.
     pub(super) fn next(&mut self, now: Instant, store: &Store, may_sweep: bool) -> Option<Vec<Entry>> {
-        // Planning walks all tracks, which a large cluster cannot afford for each link at each tick.
+        // `plan` visits every series. In a large cluster that is too slow to do for each link at each tick.
         if store.is_small() || self.plan_at <= now {
             self.plan_at = now.after_ms(Step::Fine.ms());
             self.plan(store);

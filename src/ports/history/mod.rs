@@ -109,7 +109,7 @@ impl Recorder {
             self.unsummed.extend(store.steps_without_sum());
         }
         let time = store.time(now);
-        // The next call is due just after a whole second, and so just after the end of a step.
+        // Schedule the next call just after a whole second, because the intervals of metrics end on whole seconds.
         self.look_at = now.mono.after_ms(LOOK_MS - time % LOOK_MS + 1);
         store.follow(server_state.table, time);
         for &conn in &server_state.managers {
@@ -196,7 +196,8 @@ impl Recorder {
         }
     }
 
-    /// The messages that are due. A connection that has no room gets none, and keeps its backlog.
+    /// Builds the messages that are due to other servers. A connection for which `has_room` is false gets none, and its
+    /// entries stay queued.
     pub fn letters(&mut self, now: Now, has_room: impl Fn(ConnId) -> bool) -> Vec<(ConnId, HistoryMessage)> {
         let store = self.store.lock();
         let (intents, mut sweeps, mut letters) = (std::mem::take(&mut self.intents), 0, Vec::new());

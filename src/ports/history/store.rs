@@ -148,7 +148,7 @@ impl Store {
         })
     }
 
-    /// The weight and row of each node for one step.
+    /// Each node's row of metrics for the interval that ends at `end`, with the number of readings that the row covers.
     pub(super) fn of_nodes(&self, step: Step, end: u64) -> Vec<(u32, &Row)> {
         let row = |node| {
             let entry = self.get(Track::Series(step, Source::Node(node)), (end, 0))?;

@@ -49,6 +49,9 @@ impl Port {
             if let Some(notes) = self.sessions.take_wait_notes() {
                 return Some(LocalRequest::Wait(notes));
             }
+            if let Some(poll) = self.sessions.take_poll() {
+                return Some(poll);
+            }
             let is_due = self.runner.is_due() || self.runner.deadline().is_some_and(|due| due <= now.mono);
             let replaced_keys_min = self.replaced_keys_min;
             if is_due
@@ -94,6 +97,14 @@ impl Host for NodeHost<'_> {
 
     fn leader(&self, shard: Shard) -> Option<NodeId> {
         self.0.leader_of(shard)
+    }
+
+    fn serving_leader(&self, shard: Shard) -> Option<NodeId> {
+        self.0.serving_leader_of(shard)
+    }
+
+    fn link_to(&self, node: NodeId) -> Option<u32> {
+        self.0.link_to(node)
     }
 
     fn redis_addr(&self, peer: NodeId) -> Option<&str> {

@@ -4,7 +4,8 @@ use super::Service;
 use crate::gateway;
 use crate::redis::session::Sessions;
 use bytes::Bytes;
-use gtstore_protocol::types::{ConnId, RequestId};
+use gtstore_protocol::types::{ConnId, Instant, RequestId};
+use gtstore_protocol::wire::RedisRefusal;
 use gtstore_protocol::wire::activity::Protocol;
 use gtstore_protocol::wire::hello::Hello;
 
@@ -15,10 +16,27 @@ impl Service {
         self.gateway.as_ref().is_some_and(|gateway| gateway.awaits_servers(conn))
     }
 
-    /// A piece of the report in JSON of an erasure that this server has begun for an HTTP client.
+    /// One chunk, from byte `from` on, of the JSON report of an erasure that this server has begun for an HTTP client.
     #[must_use]
     pub fn erasure_report(&self, id: u128, from: u32) -> Option<Bytes> {
         self.gateway.as_ref()?.erasure_report(id, from)
+    }
+
+    /// The recent refusals by limits at the Redis port, for the reply to a request; `None` if there are none. Their
+    /// keys need the right that SLOWLOG needs.
+    #[must_use]
+    pub fn redis_refusals(
+        &self,
+        now: Instant,
+        conn: ConnId,
+        request: RequestId,
+    ) -> Option<Vec<RedisRefusal>> {
+        let mut refusals =
+            Some(self.redis.as_ref()?.sessions.recent_refusals(now)).filter(|it| !it.is_empty())?;
+        if !self.sender(conn, request).is_none_or(|caller| caller.may_observe("health")) {
+            refusals.iter_mut().for_each(|refusal| refusal.name.key = Bytes::new());
+        }
+        Some(refusals)
     }
 
     #[inline]
@@ -40,8 +58,8 @@ impl Service {
         }
     }
 
-    /// Whether another server's gateway has dialed this connection. A logged-in user never counts as one, so a user
-    /// cannot hide by claiming that.
+    /// Whether another server's gateway has dialed this connection. A connection with a logged-in user never counts, so
+    /// that a user cannot hide from reports of activity by posing as a gateway.
     #[must_use]
     pub fn is_of_gateway(&self, conn: ConnId) -> bool {
         self.accepted.get(&conn).is_some_and(Hello::is_inside)

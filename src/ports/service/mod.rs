@@ -22,6 +22,7 @@ mod watching;
 use crate::auth::{self, Authenticator, Checker};
 use crate::gateway::redis::Visits;
 use crate::gateway::{self, Gateway, direct};
+use crate::limits::REDIS_STALL_US;
 use crate::redis;
 use crate::redis::session::ConnAction;
 use crate::watch::{self, Watches};
@@ -143,7 +144,12 @@ impl Service {
     /// Creates a service with the ports that are enabled. `web` is the gateway and its address. No client gets in
     /// before [`set_list`](Self::set_list).
     #[must_use]
-    pub fn new(auth: Authenticator, web: Option<(Gateway, SocketAddr)>, redis: Option<redis::Port>) -> Self {
+    pub fn new(
+        auth: Authenticator,
+        web: Option<(Gateway, SocketAddr)>,
+        mut redis: Option<redis::Port>,
+    ) -> Self {
+        redis.iter_mut().for_each(|redis| redis.sessions.plant(auth.options.planted));
         let (gateway, http) = web.unzip();
         Self {
             watches: Watches::new(auth.options.planted),
@@ -185,9 +191,9 @@ impl Service {
         self.gateway.iter_mut().for_each(|gateway| gateway.set_seeds(addrs));
     }
 
-    /// Gives the gateway the counts that the client protocol cannot carry. `/metrics` begins with a
-    /// [`Question::Process`], and the shell calls this before answering it. It does nothing unless `conn` is the
-    /// gateway's.
+    /// Gives the gateway the counts for `/metrics` that no reply of the client protocol carries. To serve `/metrics`,
+    /// the gateway asks its own server a [`Question::Process`], and the server calls this just before it answers. It
+    /// does nothing unless `conn` is the gateway's.
     pub fn set_metrics(&mut self, conn: ConnId, log_lines_dropped: u64, node: Option<&Node>) {
         if let (gateway::OWN, Some(gateway)) = (conn, &mut self.gateway) {
             gateway.log_lines_dropped = log_lines_dropped;
@@ -298,6 +304,9 @@ impl Service {
                     .filter(|_| !self.auth.options.planted.is(Mutant::ServeBeforeLogin));
                 sessions.open(now.mono, conn, (peer, local), caller);
             }
+            RedisEvent::Bytes(bytes) if self.lag_us >= REDIS_STALL_US => {
+                sessions.receive_stale(now.mono, conn, bytes);
+            }
             RedisEvent::Bytes(bytes) => sessions.receive(conn, bytes),
             RedisEvent::Ended => sessions.end_input(conn),
             RedisEvent::Drained => sessions.drained(conn),
@@ -366,7 +375,7 @@ impl Service {
         }
     }
 
-    /// The node has news of pub/sub.
+    /// Passes the node's pub/sub events to the Redis sessions.
     pub fn heard(&mut self, events: Vec<ChannelEvent>) {
         if let Some(redis) = &mut self.redis {
             redis.sessions.on_channels(events);

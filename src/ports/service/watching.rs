@@ -2,7 +2,7 @@
 
 use super::{Context, Output, Service};
 use crate::gateway;
-use crate::watch::{Asked, Name, Reply, need_of};
+use crate::watch::{Asked, Name, Reply, Watches, need_of};
 use bytes::Bytes;
 use gtstore_protocol::client::watcher::{Input, Link};
 use gtstore_protocol::types::{ConnId, Instant, RequestId};
@@ -10,9 +10,13 @@ use gtstore_protocol::wire::peer::Names;
 use gtstore_protocol::wire::watch::{Cause, Subject, WatchEvent, WatchReply, WatchRequest};
 
 impl Service {
-    /// Handles a node's answer to a watch's poll for changed keys.
+    /// Handles a node's answer to a poll for changed keys, of a watch or of the Redis port.
     pub fn named(&mut self, now: Instant, request: RequestId, names: &Names) {
-        self.watches.on_names(now, request, names);
+        if Watches::owns(request) {
+            self.watches.on_names(now, request, names);
+        } else if let Some(redis) = &mut self.redis {
+            redis.sessions.on_names(now, request, names);
+        }
     }
 
     /// Something has happened on the connection by which a manager's gateway watches.

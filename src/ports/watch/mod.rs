@@ -15,7 +15,7 @@ mod backlog;
 mod outbox;
 pub(crate) mod position;
 mod session;
-mod source;
+pub(crate) mod source;
 #[cfg(test)]
 mod tests;
 
@@ -58,7 +58,7 @@ pub struct Watches {
     weight: usize,
     /// Watches that were requested but have not begun, because beginning one needs the node.
     arrived: BTreeMap<Name, (Subject, WatchFrom, Asked)>,
-    /// Watches that need a step, in order.
+    /// The serial numbers of the watches that have work to do, in the order in which they are advanced.
     awake: VecDeque<u32>,
     timers: BTreeSet<(Instant, u32)>,
     /// Watches whose clients may be due a reply.
@@ -102,7 +102,8 @@ pub struct Reply {
     pub message: WatchReply,
 }
 
-/// The table's epoch and the links to the nodes, as last checked. Every watch takes a step when they change.
+/// The table's epoch and the state of the links to the nodes, as last checked. Every watch is advanced when they
+/// change.
 #[derive(Debug, Default)]
 struct Seen {
     epoch: Epoch,
@@ -221,7 +222,7 @@ impl Watches {
         self.wake(serial_of(request), |watch| watch.session.on_page(now, request, page));
     }
 
-    /// A node has answered a poll.
+    /// Handles a node's answer to a watch's poll for changed keys.
     pub fn on_names(&mut self, now: Instant, request: RequestId, names: &Names) {
         self.wake(serial_of(request), |watch| watch.session.on_names(now, request, names));
     }

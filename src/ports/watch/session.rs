@@ -18,7 +18,7 @@ use crate::limits::{
 };
 use gtstore_protocol::limits::{REQUEST_TTL_MS, SCAN_KEYS_MAX};
 use gtstore_protocol::mutant::{Mutant, Planted};
-use gtstore_protocol::ring::Table;
+use gtstore_protocol::ring::{Slot, Table};
 use gtstore_protocol::types::{Epoch, Instant, KeyspaceId, NodeId, Now, RequestId};
 use gtstore_protocol::wire::client::{DataReply, DataRequest, Rejection, Terms};
 use gtstore_protocol::wire::local::{KeyPage, LocalRequest};
@@ -74,7 +74,7 @@ enum Listing {
     Asked(peer::Position, RequestId),
 }
 
-/// What the next `Synced` waits for.
+/// What must happen before the client gets its next `Synced` event, which tells it that it has caught up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Owed {
     /// The end of the listing.
@@ -140,8 +140,8 @@ impl Session {
         Ok(session)
     }
 
-    /// Takes over what the client's first request decides. Only answered polls lower the lag, so they wait no longer
-    /// than the client does.
+    /// Applies the options of the client's first request. Nodes may hold a poll only about as long as the client waits
+    /// for a batch, because the lag that is reported to the client falls only when a poll is answered.
     pub(super) fn begun_by(self, first: &Asked) -> Self {
         let poll_wait_ms = first.wait_ms.max(WATCH_POLL_WAIT_MS_MIN);
         Self { wants_digests: first.wants_digests, poll_wait_ms, ..self }
@@ -187,13 +187,14 @@ impl Session {
 
     /// Chooses the nodes to poll for changes: the owners for a single key, and all members for a prefix.
     fn take_sources(&mut self, table: &Table) {
-        let n = table.copies_of(self.keyspace).stored();
+        let shard = (self.keyspace, table.sector_of(&self.subject.keys.bytes));
         let nodes: BTreeSet<NodeId> = match self.is_single() {
-            true => table.sector(table.sector_of(&self.subject.keys.bytes)).nodes(n.into()).collect(),
+            true => table.slots_of(shard).iter().flat_map(Slot::nodes).collect(),
             false => table.present().map(|(node, _)| node).collect(),
         };
         let is_owner_gone = self.sources.extract_if(.., |node, _| !nodes.contains(node)).count() > 0;
-        // Ids are counted from 1, so this includes nodes that have come and gone while nobody watched.
+        // Count the nodes that have left. Node ids are assigned from 1 upwards, so the count includes nodes that joined
+        // and left while the client was away.
         let last = table.members.keys().next_back().map_or(0, |node| node.0);
         let gone = last.saturating_sub(table.present().count() as u32);
         let is_member_gone =

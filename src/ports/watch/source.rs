@@ -6,11 +6,11 @@ use gtstore_protocol::types::{Instant, RequestId};
 use gtstore_protocol::wire::peer::{Bookmark, Since};
 
 #[derive(Debug)]
-pub(super) struct Source {
+pub(crate) struct Source {
     /// What the next poll asks for.
-    pub(super) since: Since,
+    pub(crate) since: Since,
     /// The position in the node's sequence of changes before which all changes have been received.
-    pub(super) bookmark: Option<Bookmark>,
+    pub(crate) bookmark: Option<Bookmark>,
     /// The version of the link to the node, which changes when requests may have been lost; `None` while it is
     /// unreachable.
     link: Option<u32>,
@@ -26,7 +26,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn new(since: Since) -> Self {
+    pub(crate) fn new(since: Since) -> Self {
         let bookmark = if let Since::Bookmark(bookmark) = since { Some(bookmark) } else { None };
         Self {
             since,
@@ -39,19 +39,19 @@ impl Source {
         }
     }
 
-    pub(super) fn is_reached(&self) -> bool {
+    pub(crate) fn is_reached(&self) -> bool {
         self.link.is_some()
     }
 
     /// The time up to which all of the node's changes have been received; `None` if the watch is behind. A reply
     /// proves nothing about the time after its poll was sent, because it may have been delayed on its way.
-    pub(super) fn complete_until(&self) -> Option<Instant> {
+    pub(crate) fn complete_until(&self) -> Option<Instant> {
         self.complete_until
     }
 
     /// Abandons a poll that is overdue, or whose link has broken. The node may have restarted since, so a scan of its
     /// index that is in progress starts again from the last known position.
-    pub(super) fn follow(&mut self, now: Instant, link: Option<u32>) {
+    pub(crate) fn follow(&mut self, now: Instant, link: Option<u32>) {
         let has_broken = std::mem::replace(&mut self.link, link) != link;
         if has_broken || (self.asked.is_some() && now >= self.due) {
             (self.asked, self.due, self.complete_until) = (None, now, None);
@@ -61,25 +61,25 @@ impl Source {
         }
     }
 
-    pub(super) fn may_ask(&self, now: Instant) -> bool {
+    pub(crate) fn may_ask(&self, now: Instant) -> bool {
         self.is_reached() && self.asked.is_none() && now >= self.due
     }
 
     /// Records that a poll is sent, and returns how many milliseconds the node may hold it while waiting for changes.
-    pub(super) fn ask(&mut self, now: Instant, request: RequestId, wait_ms_max: u32) -> u32 {
+    pub(crate) fn ask(&mut self, now: Instant, request: RequestId, wait_ms_max: u32) -> u32 {
         let wait_ms = if self.complete_until.is_some() { wait_ms_max } else { 0 };
         self.asked_at = now;
         (self.asked, self.due) = (Some(request), now.after_ms((wait_ms + REQUEST_TTL_MS).into()));
         wait_ms
     }
 
-    pub(super) fn awaits(&self, request: RequestId) -> bool {
+    pub(crate) fn awaits(&self, request: RequestId) -> bool {
         self.asked == Some(request)
     }
 
     /// Records a page of changes. If more follow, the next poll waits for another turn of the loop, because the local
     /// node answers its own polls at once.
-    pub(super) fn advance(&mut self, now: Instant, next: Since, has_more: bool) {
+    pub(crate) fn advance(&mut self, now: Instant, next: Since, has_more: bool) {
         (self.asked, self.due, self.complete_until) =
             (None, now.after_us(has_more.into()), (!has_more).then_some(self.asked_at));
         if let Since::Bookmark(bookmark) = next {
@@ -88,12 +88,12 @@ impl Source {
         self.since = next;
     }
 
-    pub(super) fn rest(&mut self, now: Instant) {
+    pub(crate) fn rest(&mut self, now: Instant) {
         (self.asked, self.due, self.complete_until) = (None, now.after_ms(WATCH_PAUSE_MS), None);
     }
 
     /// When the poll times out or the next one is due, if that is in the future.
-    pub(super) fn deadline(&self, now: Instant) -> Option<Instant> {
+    pub(crate) fn deadline(&self, now: Instant) -> Option<Instant> {
         (self.is_reached() && self.due > now).then_some(self.due)
     }
 }

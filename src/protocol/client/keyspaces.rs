@@ -6,8 +6,8 @@
 
 use super::{Answer, Call, Error, ErrorKind, Outcome, Target};
 use crate::ring::{
-    Edit, Keyspace, KeyspaceError, KeyspaceLimits, KeyspaceSettings, Level, LimitsChoice, SEAL_LIFTED,
-    SettingsChoice, Table,
+    Edit, Keyspace, KeyspaceError, KeyspaceLimits, KeyspaceSettings, Level, LimitsChoice, Placement,
+    SEAL_LIFTED, SettingsChoice, Table,
 };
 use crate::types::{Epoch, KeyspaceId};
 use crate::wire::client::{ClientReply, ClientRequest, Reason, v1};
@@ -24,6 +24,19 @@ pub struct KeyspaceInfo {
     pub settings: KeyspaceSettings,
 }
 
+/// What the table says of a keyspace beside its name and settings.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct KeyspaceDetails {
+    /// The limits on its size and its requests.
+    pub limits: KeyspaceLimits,
+    /// Whether its keys share one set of owners.
+    pub placement: Placement,
+    /// The N that the keyspace is being resized to, if any.
+    pub next_n: Option<u8>,
+    /// The placement that the keyspace is being relocated to, if any.
+    pub next_placement: Option<Placement>,
+}
+
 /// A request to the manager to create or change a keyspace. It has already been tried, with success, on a local copy of
 /// the manager's table.
 #[derive(Clone, Debug)]
@@ -31,10 +44,10 @@ pub struct KeyspaceCall {
     request: ClientRequest,
     /// The keyspace as it will be after the change. For a deletion, it is the keyspace as it was before.
     keyspace: KeyspaceInfo,
-    /// The keyspace's limits after this request, and the wanted limits. If they differ, a second request sets them.
-    limits: [KeyspaceLimits; 2],
-    /// The N that the keyspace is being resized to after this request, if any.
-    next_n: Option<u8>,
+    /// The keyspace's details after this request.
+    details: KeyspaceDetails,
+    /// If these differ from the limits in `details`, a second request sets them.
+    wanted_limits: KeyspaceLimits,
     purpose: Purpose,
     /// Set if this request only seals the keyspace, which stops its writes. It is the deletion or rename to request
     /// once the seal is confirmed.
@@ -93,19 +106,31 @@ impl KeyspaceInfo {
     }
 }
 
+impl KeyspaceDetails {
+    /// Reads the details of a keyspace from the table.
+    #[must_use]
+    pub fn of(table: &Table, id: KeyspaceId) -> Self {
+        Self {
+            limits: table.limits_of(id),
+            placement: table.placement_of(id),
+            next_n: table.next_n(id),
+            next_placement: table.next_placement(id),
+        }
+    }
+}
+
 impl KeyspaceCall {
     /// Creates a keyspace, if `table` allows it.
     pub fn create(mut table: Table, name: &str, settings: KeyspaceSettings) -> Result<Self, Error> {
         let purpose = if table.keyspace(name).is_some() { Purpose::Repeat } else { Purpose::Change };
-        let limits = [table.limits_named(name); 2];
         let id = table.create_keyspace(name, settings).map_err(refusal)?;
-        let next_n = table.next_n(id);
+        let details = KeyspaceDetails::of(&table, id);
         let request = ClientRequest::CreateKeyspace { name: name.to_owned(), settings };
         Ok(Self {
             request,
             keyspace: KeyspaceInfo::named(&table, name)?,
-            limits,
-            next_n,
+            details,
+            wanted_limits: details.limits,
             purpose,
             order: None,
         })
@@ -122,17 +147,17 @@ impl KeyspaceCall {
             _ if table.level < Level::ELEVEN => None,
             Edit::Delete => Some(Order::Delete { origin }),
             Edit::Rename(new) => (new != name).then(|| Order::Rename(new.clone())),
-            Edit::Set(_) | Edit::Resize(_) | Edit::Limit(_) | Edit::AcceptLoss(_) => None,
+            Edit::Set(_) | Edit::Resize(_) | Edit::Limit(_) | Edit::Place(_) | Edit::AcceptLoss(_) => None,
             Edit::Seal(_) | Edit::DeleteSealed { .. } | Edit::RenameSealed { .. } => None,
         };
         let seal = Edit::Seal(before.name.clone());
         let request = if order.is_some() { &seal } else { edit }.request(before.id);
-        let (limits, next_n) = ([table.limits_of(before.id); 2], table.next_n(before.id));
+        let details = KeyspaceDetails::of(&table, before.id);
         Ok(Self {
             request,
             keyspace: after.unwrap_or(before),
-            limits,
-            next_n,
+            details,
+            wanted_limits: details.limits,
             purpose: Purpose::Change,
             order,
         })
@@ -166,7 +191,7 @@ impl KeyspaceCall {
 
     /// Also sets these limits. A creation fails if the keyspace already exists with different limits.
     pub fn limited(mut self, choice: LimitsChoice) -> Result<Self, Error> {
-        let [present, wanted] = [self.limits[0], choice.over(self.limits[0])];
+        let [present, wanted] = [self.details.limits, choice.over(self.details.limits)];
         wanted.check(self.keyspace.id).map_err(|text| refusal(KeyspaceError::Invalid(text)))?;
         if self.purpose == Purpose::Repeat && wanted != present {
             let name = &self.keyspace.name;
@@ -174,18 +199,13 @@ impl KeyspaceCall {
                 format!("keyspace {name:?} exists with other limits: {present}; see `gtstore keyspace set`");
             return Err(refusal(KeyspaceError::Exists(text)));
         }
-        self.limits[1] = wanted;
+        self.wanted_limits = wanted;
         Ok(self)
     }
 
-    /// The limits that the keyspace will have once all calls are done.
-    pub fn limits(&self) -> KeyspaceLimits {
-        self.limits[1]
-    }
-
-    /// The N that the keyspace is being resized to after this call, if any.
-    pub fn next_n(&self) -> Option<u8> {
-        self.next_n
+    /// The details that the keyspace will have once all calls are done.
+    pub fn details(&self) -> KeyspaceDetails {
+        KeyspaceDetails { limits: self.wanted_limits, ..self.details }
     }
 
     /// Whether this call only seals the keyspace, which stops its writes. Such a call deletes or renames nothing,
@@ -239,18 +259,12 @@ impl KeyspaceCall {
     /// Completes the change, or continues with a request that sets the limits. They need their own request, because the
     /// released messages have no field for them.
     fn after_change(self, id: KeyspaceId) -> Progress {
-        let (keyspace, [present, wanted]) = (KeyspaceInfo { id, ..self.keyspace }, self.limits);
-        if present == wanted {
+        let (details, keyspace) = (self.details(), KeyspaceInfo { id, ..self.keyspace });
+        if details == self.details {
             return Progress::Done(keyspace);
         }
-        let request = Edit::Limit(wanted).request(id);
-        Progress::Next(Box::new(Self {
-            request,
-            keyspace,
-            limits: [wanted; 2],
-            purpose: Purpose::Limits,
-            ..self
-        }))
+        let request = Edit::Limit(details.limits).request(id);
+        Progress::Next(Box::new(Self { request, keyspace, details, purpose: Purpose::Limits, ..self }))
     }
 
     /// The error for a failed request that sets the limits. The rest of the change was made, so the error's kind must
@@ -305,11 +319,8 @@ mod tests {
         let create = KeyspaceCall {
             request: ClientRequest::CreateKeyspace { name: name.clone(), settings },
             keyspace: KeyspaceInfo { id, name, settings },
-            limits: [
-                KeyspaceLimits::DEFAULT,
-                KeyspaceLimits { bytes_max: 1 << 30, ..KeyspaceLimits::DEFAULT },
-            ],
-            next_n: None,
+            details: KeyspaceDetails::of(&Table::new(ClusterId(1), 1, 1), id),
+            wanted_limits: KeyspaceLimits { bytes_max: 1 << 30, ..KeyspaceLimits::DEFAULT },
             purpose: Purpose::Change,
             order: None,
         };

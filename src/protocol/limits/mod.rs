@@ -258,6 +258,15 @@ pub const STORED_VALUE_BYTES_MAX: usize = 2 * LARGE_COMMAND_BYTES_MAX + (64 << 1
 /// Largest frame (write set) of a strong keyspace, in bytes: the largest value in the log, plus the keys of other
 /// requests.
 pub const STRONG_FRAME_BYTES_MAX: usize = STORED_VALUE_BYTES_MAX + (8 << 20);
+/// The default and the highest value of `--redis-step-bytes`: what one Redis command, MULTI or script may read, change
+/// and answer. It holds 100,000 jobs of 2 KiB, which Redis moves in about a second.
+pub const STEP_BYTES_MAX: usize = 256 << 20;
+/// Largest frame (write set) from level 11 on, in bytes, where one step may change [`STEP_BYTES_MAX`].
+pub const LONG_FRAME_BYTES_MAX: usize = STEP_BYTES_MAX + STRONG_FRAME_BYTES_MAX;
+/// Body cap of a message between nodes that carries such a write set, or the replies of such a step.
+pub const LONG_BODY_BYTES_MAX: usize = STEP_BYTES_MAX + PEER_BODY_BYTES_MAX;
+/// How long a long step may keep its owners from answering, in milliseconds, before they count as silent.
+pub const LONG_STEP_MS: u64 = 10_000;
 /// With this many bytes of proposals, or of forwarded Redis commands, in flight, further large ones wait. The largest
 /// frame must still fit on the link.
 pub const LARGE_IN_FLIGHT_BYTES_MAX: usize = LINK_BYTES_MAX / 4;

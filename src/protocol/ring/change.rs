@@ -235,9 +235,9 @@ fn alter(table: &Table, away: &BTreeSet<NodeId>) -> Result<Table, ChangeError> {
     }
     for &change in &table.staged {
         match change {
-            // While a keyspace's number of copies changes, no copy may move. The planner reassigns the dead node's
+            // While a keyspace is redistributed, no copy may move. The planner reassigns the dead node's
             // copies once that change has ended.
-            Change::Replace { .. } if next.is_resizing() => {}
+            Change::Replace { .. } if next.is_redistributing() => {}
             Change::Replace { dead, by: Some(by) } => hand_over(&mut next, dead, by),
             Change::Join(_)
             | Change::Leave(_)
@@ -347,10 +347,11 @@ fn check_move(table: &Table, to: NodeId, first: SectorId, last: SectorId) -> Res
 
 /// Evicts a node: cancels the moves to it and marks it lost, so that its copies are rebuilt from other owners.
 ///
-/// If the node stores a keyspace that is being resized, changes to fewer copies are cancelled too, since the node may
-/// hold one of the copies that were to remain.
+/// If the node stores a keyspace that is being redistributed, relocations and changes to fewer copies are cancelled
+/// too, since the node may hold one of the copies that were to remain.
 pub fn give_up(table: &mut Table, dead: NodeId) {
-    if table.resizing_owners().contains(&dead) {
+    if table.redistributing_owners().contains(&dead) {
+        table.cancel_relocations(|_| true);
         table.cancel_resize(|_, copies| copies.next < copies.now);
     }
     table.call_off(|_, new| new == dead);

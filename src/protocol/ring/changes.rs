@@ -72,6 +72,7 @@ impl Ages {
         // A delta has no fields for these parts of the table. Tracking restarts, so that the whole table is sent.
         if old.level != new.level
             || old.resize != new.resize
+            || old.homes != new.homes
             || old.managers != new.managers
             || old.machines != new.machines
             || old.states != new.states

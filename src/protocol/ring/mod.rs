@@ -6,6 +6,7 @@ mod hash;
 mod keyspaces;
 mod level;
 mod managers;
+mod placement;
 mod plan;
 mod resize;
 mod table;
@@ -20,6 +21,7 @@ pub use keyspaces::{
 };
 pub use level::Level;
 pub use managers::Managers;
+pub use placement::{Homes, Placement};
 pub use plan::{MoveError, Plan, move_sectors, plan, plan_around};
 pub use resize::{Copies, Resize};
 pub use table::{

@@ -113,7 +113,8 @@ pub struct Issued {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Revoked {
-    /// The [id](crate::certificate::Certificate::id) of the revoked certificates.
+    /// The revoked [id](crate::certificate::Certificate::id). A certificate keeps its id when it is renewed, so one
+    /// entry can revoke several certificates.
     pub id: Holder,
     /// The name in the revoked certificates; empty if it is not known.
     pub name: String,

@@ -4,9 +4,9 @@
 //! servers' wrapper ( revisions ( states ( shared wrapper ( limits ( table ) ) ) ) )
 //! each: | format u16 | level u16 | the inner bytes | fields | CRC-32C |
 //! ```
-//! A table at level 9 has none of them, and so must have the defaults in these fields. The states of keyspaces and the
-//! members' machines belong to level 11, and their wrapper is left out while there are none. A client gets only the
-//! wrappers that it can read.
+//! A table at level 9 has none of them, and so must have the defaults in these fields. The states and homes of
+//! keyspaces and the members' machines belong to level 11, and their wrapper is left out while there are none. A client
+//! gets only the wrappers that it can read.
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Ascending, Field, List, Max};
@@ -18,7 +18,7 @@ use crate::limits::{
     ADDR_BYTES_MAX, KEYSPACES_MAX, LOST_HOLDERS_MAX, MANAGER_BODY_BYTES_MAX, MANAGERS_MAX, MEMBERS_MAX,
     SECTORS_MAX,
 };
-use crate::ring::{KeyspaceState, Level, Loss, LostCopies, Managers, SectorSet, Table};
+use crate::ring::{Homes, KeyspaceState, Level, Loss, LostCopies, Managers, SectorSet, Table};
 use bytes::Bytes;
 
 /// An outer layer around an encoded table, by which a later release adds fields, and the functions that encode those
@@ -46,7 +46,7 @@ pub(super) const SHARED: Wrapper = Wrapper {
 /// The outer layer of the table with the fields that only servers get.
 pub(super) const SERVERS: Wrapper =
     Wrapper { format: 259, level_max: Level::NEWEST, write: write_servers, read: read_servers, ..SHARED };
-/// The outer layer of the table with the keyspaces' states, their recorded data losses, and the members' machines.
+/// The outer layer of the table with the keyspaces' states, recorded data losses and homes, and the members' machines.
 /// Clients get it too.
 pub(super) const STATES: Wrapper =
     Wrapper { format: 260, is_needed: has_states, write: write_states, read: read_states, ..SHARED };
@@ -64,21 +64,28 @@ structs! {
     Loss { epoch, copies, is_refused }
     LostCopies { sectors, holders: List<LOST_HOLDERS_MAX> }
     SectorSet { bits: Max<{ SECTORS_MAX / 8 }> }
+    Homes { now: Ascending<KEYSPACES_MAX>, next: Ascending<KEYSPACES_MAX> }
     KeyspaceState { origin, sealed_in, is_sealed }
 }
 
-/// The encoding of the members' machines. It is left out if there are none.
+/// The encoding of the members' machines. It is left out if there are none, and no homes follow.
 type Machines = Ascending<MEMBERS_MAX, Max<ADDR_BYTES_MAX>>;
 
 fn has_states(table: &Table) -> bool {
-    !(table.states.is_empty() && table.losses.is_empty() && table.machines.is_empty())
+    !(table.states.is_empty()
+        && table.losses.is_empty()
+        && table.machines.is_empty()
+        && table.homes.is_empty())
 }
 
 fn write_states(table: &Table, out: &mut Writer) {
     Field::<Ascending<KEYSPACES_MAX>>::write(&table.states, out);
     Field::<Ascending<KEYSPACES_MAX>>::write(&table.losses, out);
-    if !table.machines.is_empty() {
+    if !(table.machines.is_empty() && table.homes.is_empty()) {
         Field::<Machines>::write(&table.machines, out);
+    }
+    if !table.homes.is_empty() {
+        table.homes.write(out);
     }
 }
 
@@ -87,12 +94,28 @@ fn read_states(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError
     table.losses = Field::<Ascending<KEYSPACES_MAX>>::read(reader, "losses")?;
     if reader.left() > 0 {
         table.machines = Field::<Machines>::read(reader, "machines")?;
-        if table.machines.is_empty() || !table.machines.keys().all(|id| table.members.contains_key(id)) {
+        let is_needless = table.machines.is_empty() && reader.left() == 0;
+        if is_needless || !table.machines.keys().all(|id| table.members.contains_key(id)) {
             return Err(DecodeError::Invalid("machines"));
+        }
+    }
+    if reader.left() > 0 {
+        table.homes = Homes::read(reader, "homes")?;
+        if !are_homes_valid(table) {
+            return Err(DecodeError::Invalid("homes"));
         }
     }
     let is_valid = table.level >= Level::ELEVEN && has_states(table);
     if is_valid { Ok(()) } else { Err(DecodeError::Invalid("states")) }
+}
+
+/// A home may be that of a draining keyspace, which the table does not list at this point.
+fn are_homes_valid(Table { homes, sectors, keyspaces, resize, .. }: &Table) -> bool {
+    let is_steady = |id| keyspaces.contains_key(id) && !resize.next.contains_key(id);
+    !homes.is_empty()
+        && homes.now.keys().chain(homes.next.keys()).all(|id| id.is_strong())
+        && homes.now.values().chain(homes.next.values().flatten()).all(|it| usize::from(it.0) < sectors.len())
+        && homes.next.iter().all(|(id, next)| is_steady(id) && next.is_some() != homes.now.contains_key(id))
 }
 
 fn write_servers(table: &Table, out: &mut Writer) {

@@ -2,7 +2,7 @@
 
 use super::client::DataRequest;
 use super::peer::{Item, Poll, Position, Scan, Tally, WaitNote};
-use crate::ring::Durability;
+use crate::ring::{Durability, Placement};
 use crate::types::{ConnId, Incarnation, Instant, Key, KeyspaceId, NodeId, RequestId};
 use bytes::Bytes;
 
@@ -26,7 +26,7 @@ pub enum LocalRequest {
     /// the commands to wake.
     Wait(Vec<WaitNote>),
     /// Have the manager create this strong keyspace. There is no reply: the keyspace appears in a later table.
-    Keyspace(String, Durability),
+    Keyspace(String, Durability, Placement),
     /// Have the manager replace this strong keyspace by an empty one.
     Flush {
         /// The id for the reply.

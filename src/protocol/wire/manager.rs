@@ -4,14 +4,14 @@
 //! table whenever it changes. Frames carry request id 0.
 
 use super::codec::{DecodeError, Reader, Writer};
-use super::field::{Clipped, Field, List, Max, Optional, Shared};
+use super::field::{Clipped, Field, List, Max, Optional, Plain, Shared, Trailing};
 use super::layout::{messages, structs};
 use super::vitals::Vitals;
 use crate::limits::{
     ADDR_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX,
     TEXT_BYTES_MAX, ZONE_BYTES_MAX,
 };
-use crate::ring::{Changes, Durability, LostCopies};
+use crate::ring::{Changes, Durability, LostCopies, Placement};
 use crate::types::{ClusterId, DiskUuid, Epoch, Incarnation, Instant, KeyspaceId, NodeId, SectorId, WallMs};
 use bytes::Bytes;
 
@@ -70,7 +70,12 @@ pub enum NodeToManager {
     },
     /// Create this strong keyspace for a Redis database, unless a keyspace of that name exists. Repeated while commands
     /// wait for it.
-    WantKeyspace { name: String, durability: Durability },
+    WantKeyspace {
+        name: String,
+        durability: Durability,
+        /// `None` below protocol level 11, where all keyspaces are spread.
+        placement: Option<Placement>,
+    },
     /// A request to flush a keyspace without first stopping its writes, as nodes of release 0.2.0 send it. It is always
     /// declined.
     WantFlush { keyspace: KeyspaceId, seen: WallMs },
@@ -201,7 +206,7 @@ messages! {
         0x8b => Space(space),
         0x8c => Drained { epoch, keyspaces: List<KEYSPACES_MAX> },
         0xf8 => Resizing { since, is_done },
-        0x8d => WantKeyspace { name: Max<KEYSPACE_NAME_BYTES_MAX>, durability },
+        0x8d => WantKeyspace { name: Max<KEYSPACE_NAME_BYTES_MAX>, durability, placement: Trailing<Plain> },
         0x8e => WantFlush { keyspace, seen },
         0x8f => WantSeal { keyspace, name: Max<KEYSPACE_NAME_BYTES_MAX> },
         0x90 => Flush { keyspace, seal },

@@ -83,7 +83,7 @@ pub use frame::pack;
 pub use level::table_level;
 pub use object::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
 pub use revisions::client_table;
-pub use self_report::{Backlog, Condition, SelfReport, Shards};
+pub use self_report::{Backlog, Condition, RedisRefusal, SelfReport, Shards};
 pub use storage_use::{KeyspaceUse, StorageUse};
 pub use table::{decode_table, encode_table};
 pub use vitals::Vitals;

@@ -1,6 +1,7 @@
 //! What a node knows about its readiness, clock, disk and reaping, for `/readyz`, `/metrics`, `health` and `status`.
 
-use super::field::{List, Plain, Trailing};
+use super::activity::KeyName;
+use super::field::{Clipped, List, Plain, Trailing};
 use super::layout::{enums, structs};
 use crate::limits::{KEYSPACES_MAX, MEMBERS_MAX, SECTORS_MAX};
 use crate::memory::{MemoryFigures, Pressure};
@@ -30,7 +31,31 @@ pub struct SelfReport {
     pub condition: Condition,
     /// The node's memory; `None` if the node or the program that asks is of release 0.2.0 or older.
     pub memory: Option<MemoryFigures>,
+    /// The recent refusals by limits at the node's Redis port; `None` if there are none. They are sent only behind
+    /// `memory`.
+    pub redis_refusals: Option<Vec<RedisRefusal>>,
 }
+
+/// The latest Redis command that one family of limits has refused.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RedisRefusal {
+    /// The family's name, as in the metric.
+    pub limit: String,
+    /// How many commands it has refused since its last long pause.
+    pub count: u64,
+    /// How long ago it has refused this one, in milliseconds.
+    pub age_ms: u64,
+    /// The command's name; empty if the request was too large to be read.
+    pub command: String,
+    /// The command's key, which is empty if it has none or the caller may not see it.
+    pub name: KeyName,
+    /// The error that the client got.
+    pub error: String,
+}
+
+/// More families of limits than there are.
+const REFUSALS_MAX: usize = 32;
+type Text = Clipped<256>;
 
 /// The progress of removing tombstones and expired values (reaping) in the shards that a node leads.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -77,7 +102,9 @@ structs! {
     SelfReport {
         is_stopping, awaited: List<MEMBERS_MAX>, learners, too_far: List<MEMBERS_MAX>, clock_offset_ms,
         manager_clock_offset_ms, backlog, condition, memory: Trailing<Plain>,
+        redis_refusals: Trailing<List<REFUSALS_MAX>>,
     }
+    RedisRefusal { limit: Text, count, age_ms, command: Text, name, error: Text }
     MemoryFigures { budget_bytes, used_bytes, key_bytes, cache_bytes, used_bytes_max, pressure }
     Backlog { waiting, reaped, awaited: List<MEMBERS_MAX>, excluded: List<MEMBERS_MAX> }
     Condition { dead_keys, disk_stall_ms, backlog_ms, prepared_age_ms, learning, withheld, backup_age_ms }
@@ -134,6 +161,10 @@ mod tests {
         let memory =
             Some(MemoryFigures { used_bytes: 7, pressure: Pressure::Short, ..MemoryFigures::default() });
         let report = SelfReport { memory, ..SelfReport::default() };
+        assert_eq!(report.to_reply(false), SelfReport::default().to_reply(false));
+        assert_eq!(SelfReport::from_reply(report.to_reply(true)).as_ref(), Some(&report));
+
+        let report = SelfReport { redis_refusals: Some(vec![RedisRefusal::default()]), ..report };
         assert_eq!(report.to_reply(false), SelfReport::default().to_reply(false));
         assert_eq!(SelfReport::from_reply(report.to_reply(true)), Some(report));
     }

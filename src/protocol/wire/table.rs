@@ -149,6 +149,7 @@ fn decode_plain(bytes: Bytes) -> Result<Table, DecodeError> {
         states: BTreeMap::new(),
         losses: BTreeMap::new(),
         resize: Default::default(),
+        homes: Default::default(),
         sectors,
         staged,
         holders: Default::default(),

@@ -41,7 +41,7 @@ pub(crate) trait Gauge: Send {
     /// Any I/O error.
     fn read(&mut self, written_bytes: u64, is_full: bool) -> io::Result<Option<Reading>>;
 
-    /// Releases space that was held back, because a write has not fitted.
+    /// Releases the reserved disk space. It is called after a write has found the disk full.
     fn make_room(&mut self);
 
     /// Whether the next reading may take all free space for a moment, so that writes must wait for it.

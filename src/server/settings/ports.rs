@@ -37,7 +37,7 @@ impl Addr {
 }
 
 impl Port {
-    /// Reads `--http` or `--redis`, for a server whose native port listens on `native`.
+    /// Reads `--http`, `--redis` or a given `--sentinel`, for a server whose native port listens on `native`.
     pub(crate) fn of(values: &Values, setting: &Setting, native: SocketAddr) -> Result<Self, String> {
         match values.addr(setting) {
             Some(addr) if addr.port.is_some() => addr.resolve(setting, 0).map(Self::Exact),

@@ -16,7 +16,9 @@ use gtstore_access::certs::Invitation;
 use gtstore_net::tls;
 use gtstore_ports::gateway::Origins;
 use gtstore_protocol::certificate::MEMBER_NAME as USUAL_MEMBER_NAME;
-use gtstore_protocol::limits::{ADDR_BYTES_MAX, COMPARE_EVERY_MS, REPLICAS_MAX, SECTORS_MAX, ZONE_BYTES_MAX};
+use gtstore_protocol::limits::{
+    ADDR_BYTES_MAX, COMPARE_EVERY_MS, REPLICAS_MAX, SECTORS_MAX, STEP_BYTES_MAX, ZONE_BYTES_MAX,
+};
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings};
 
 /// Lower bound on the eviction delay, which leaves a machine time to restart.
@@ -24,6 +26,10 @@ const EVICT_AFTER_SECONDS_MIN: u64 = 10;
 /// The smallest disk quota, in bytes. Below it, the space that is set aside for a full disk and one large value leave
 /// no room for data.
 const QUOTA_BYTES_MIN: u64 = 8 << 20;
+
+/// Most names of Sentinel's masters, and the longest. All are in one reply, and are looked up ten times a second.
+const MASTER_NAMES_MAX: usize = 16;
+const MASTER_NAME_BYTES_MAX: usize = 128;
 
 const ANY_SIZE: Kind = Size(0, u64::MAX);
 
@@ -160,11 +166,24 @@ table! {
         .told("127.0.0.1, or with `--host` the address of `--listen`; 7379 to 7399 for its ports 7401 to 7421, else \
                a free port");
     ADVERTISE_REDIS = node("advertise-redis", Advertised,
-        "where Redis Cluster clients reach it, as through a port mapping")
+        "where clients of Sentinel and Redis Cluster reach it, as through a port mapping")
         .told("the address of `--redis`; for 0.0.0.0 the host that clients are given");
+    SENTINEL = node("sentinel", ListenOrOff,
+        "where to answer only as a sentinel, which the Redis port does too. Without a port, 26379 to 26399 for its \
+         ports 7401 to 7421, else a free one")
+        .told("off");
+    REDIS_SENTINEL = node("redis-sentinel", List("NAME[,...]|off", master_names),
+        "the names by which Sentinel's clients ask for their master; the same on all nodes")
+        .told("mymaster");
+    REDIS_CLUSTER = node("redis-cluster", Choice(&["on", "off"]),
+        "whether Redis clients are told of a cluster; with off, the node is a plain Redis in every answer")
+        .usually(Usual::Word("on"));
     REDIS_DURABILITY = node("redis-durability", Choice(&["os", "sync"]),
         "durability of the numbered Redis databases that are first used through this node")
         .usually(Usual::Word("os"));
+    REDIS_PLACEMENT = node("redis-placement", Choice(&["together", "spread"]),
+        "whether each of those databases stays on one set of owners, or is spread over all nodes")
+        .usually(Usual::Word("together"));
     REDIS_NOTIFY = node("redis-notify", Text("LETTERS", classes), "`notify-keyspace-events`, until a client sets it");
     REDIS_ORDER = node("redis-order", Choice(&["all", "slot"]),
         "which commands of a Redis connection take effect in their order: all, or for faster pipelines only those \
@@ -172,6 +191,10 @@ table! {
         .usually(Usual::Word("all"));
     REDIS_SCRIPTS = node("redis-scripts", Choice(&["on", "off"]), "whether it runs Lua scripts")
         .usually(Usual::Word("on"));
+    REDIS_STEP_BYTES = node("redis-step-bytes", Size(0, STEP_BYTES_MAX as u64),
+        "the most data that one Redis command, MULTI or script reads, changes or answers. A twelfth of the node's \
+         free memory applies if that is less")
+        .usually(Usual::Number(STEP_BYTES_MAX as u64));
 
     ALLOW_FAULT_INJECTION = node("allow-fault-injection", Switch,
         "let clients cut this node off from others (`partition` of `gtstore dev`): for demonstrations, never where \
@@ -234,6 +257,27 @@ fn http_hosts(text: &str) -> Result<Vec<String>, String> {
     let names = items(text);
     if names.iter().any(|name| name.contains(':') || check_addr(&format!("{name}:1")).is_err()) {
         return Err("it takes names without ports, as in n1.example,n2.example".to_owned());
+    }
+    Ok(names)
+}
+
+fn master_names(text: &str) -> Result<Vec<String>, String> {
+    let names = items(text);
+    // `+switch-master` separates its words by spaces.
+    let is_word =
+        |name: &String| name.len() <= MASTER_NAME_BYTES_MAX && name.bytes().all(|it| it.is_ascii_graphic());
+    if !(1..=MASTER_NAMES_MAX).contains(&names.len()) || !names.iter().all(is_word) {
+        return Err(format!(
+            "it takes 1 to {MASTER_NAMES_MAX} names of up to {MASTER_NAME_BYTES_MAX} ASCII characters without spaces, \
+             as in mymaster,cache"
+        ));
+    }
+    if names
+        .iter()
+        .enumerate()
+        .any(|(at, name)| names[..at].contains(name) || (name == "off" && names.len() > 1))
+    {
+        return Err("each name is given once, and off stands alone".to_owned());
     }
     Ok(names)
 }

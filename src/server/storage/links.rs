@@ -4,7 +4,8 @@ use crate::dialer::Dialer;
 use ahash::AHashMap;
 use gtstore_net::sockets::Net;
 use gtstore_node::io::{Input, Lane};
-use gtstore_protocol::limits::LINK_BYTES_MAX;
+use gtstore_node::limits::FRAME_BYTES_PER_MS;
+use gtstore_protocol::limits::{LARGE_IN_FLIGHT_BYTES_MAX, LINK_BYTES_MAX, LONG_STEP_MS};
 use gtstore_protocol::memory::{Budget, Pressure};
 use gtstore_protocol::types::{ConnId, Instant, NodeId, RequestId};
 use gtstore_protocol::wire::Message;
@@ -28,6 +29,9 @@ pub(super) struct Links {
     conns: AHashMap<ConnId, Line>,
     /// Queued bytes above which a link is closed.
     queued_max: usize,
+    /// The links that were given the frame of a long step: its bytes, which may be queued beside `queued_max`, and
+    /// until when.
+    long_frames: BTreeMap<Line, (usize, Instant)>,
 }
 
 impl Links {
@@ -38,6 +42,7 @@ impl Links {
             lines: BTreeMap::from([(Line::Manager, dialer)]),
             conns: AHashMap::new(),
             queued_max: LINK_BYTES_MAX,
+            long_frames: BTreeMap::new(),
         }
     }
 
@@ -164,13 +169,21 @@ impl Links {
         may_wait: bool,
     ) -> Option<Input> {
         let conn = self.lines.get(&line)?.conn()?;
+        let before = net.queued(conn);
         if may_wait {
             net.send_soon(conn, request, message);
         } else {
             net.send(conn, request, message);
         }
-        let queued_max = self.queued_max;
-        if net.queued(conn) <= queued_max {
+        let (queued, queued_max) = (net.queued(conn), self.queued_max);
+        let added = queued.saturating_sub(before);
+        if added > LARGE_IN_FLIGHT_BYTES_MAX && before <= queued_max {
+            self.long_frames.retain(|_, (_, until)| now < *until);
+            let until = now.after_ms(LONG_STEP_MS + (added / FRAME_BYTES_PER_MS) as u64);
+            self.long_frames.insert(line, (added, until));
+        }
+        let is_allowed = |&(bytes, until): &(usize, Instant)| now < until && queued <= queued_max + bytes;
+        if queued <= queued_max || self.long_frames.get(&line).is_some_and(is_allowed) {
             return None;
         }
         net.close(conn);

@@ -106,10 +106,11 @@ fn run_once(
     let web = Web::start(&settings.http, &mut net, (shared::Server::Node, bound), seeds.clone(), hosts)?;
     let redis =
         Redis::start(&settings.redis, &mut net, bound.port(), &settings.advertised_to_clients(bound))?;
-    let (http, redis_bound) = (web.as_ref().map(|web| web.bound), redis.bound);
-    settings.stay_at(bound, http, redis_bound);
+    let (http, redis_bound, sentinel) = (web.as_ref().map(|web| web.bound), redis.bound, redis.sentinel);
+    settings.stay_at(bound, http, &redis);
     let mut files = if taken.is_some() { open_again(&dir)? } else { Files::open(&dir)? };
-    let exposure = Exposure::new(settings.is_open_meant, [bound].into_iter().chain(http).chain(redis_bound));
+    let listening = [Some(bound), http, redis_bound, sentinel].into_iter().flatten();
+    let exposure = Exposure::new(settings.is_open_meant, listening);
     let list_file = ListFile::new(&dir, net.waker());
     let access = NodeCopy::open(list_file.read()?, net.tls().is_some(), exposure, Default::default())?;
     let first = match taken {
@@ -129,9 +130,11 @@ fn run_once(
     let (shared, ports) = (files.share(), (web, Some(redis.port)));
     let mut server = Server::start(net, (files, list_file), ports, seeds.clone(), reloads)?;
     // Scripts take the first line that ends in an address for the node's address. Other scripts wait for that line and
-    // then look for the Redis port, so both lines go out in one write.
-    let redis_line = redis_bound.map(|addr| format!("\n{NAME}: Redis protocol at {addr}"));
-    announce(&format_args!("{NAME}: listening on {bound}{}", redis_line.unwrap_or_default()));
+    // then look for the Redis port, so all lines go out in one write, and that of the Redis port is the last.
+    let line =
+        |what, addr: Option<_>| addr.map(|addr| format!("\n{NAME}: {what} at {addr}")).unwrap_or_default();
+    let (sentinel_line, redis_line) = (line("Sentinel", sentinel), line("Redis protocol", redis_bound));
+    announce(&format_args!("{NAME}: listening on {bound}{sentinel_line}{redis_line}"));
     let mut process = Process {
         settings,
         managers,
@@ -324,6 +327,15 @@ impl Process<'_> {
     /// Turns a client's request into an input for the node. Returns `None` if the request was answered here instead.
     fn question(&mut self, server: &mut Server, question: Question) -> Option<Input> {
         match question {
+            Question::Client { conn, request, message }
+                if Request::at_node(&message)
+                    == (Request::SelfReport { with_condition: true, with_memory: true })
+                    && let Some(refusals) = server.service.redis_refusals(server.now.mono, conn, request) =>
+            {
+                let mut report = self.node.self_report();
+                report.redis_refusals = Some(refusals);
+                server.reply(None, conn, request, &report.to_reply(true));
+            }
             Question::Client { conn, request, message } => {
                 match self.prepare_erasure(server, &Request::at_node(&message)) {
                     Ok(()) => return Some(Input::Client { conn, request, message }),

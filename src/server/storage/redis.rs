@@ -1,14 +1,14 @@
-//! A node's Redis port: its settings and its listener.
+//! A node's Redis port and its sentinel's port: their settings and their listeners.
 
 use crate::console::CANNOT_LISTEN;
 use crate::process;
 use crate::settings::{Addr, Port, Values, table};
 use gtstore_net::sockets::Net;
 use gtstore_net::{clock, random};
-use gtstore_ports::redis::session::{self, Order, Sessions};
+use gtstore_ports::redis::session::{self, Order, SentinelOptions, Sessions};
 use gtstore_ports::redis::{self, Usage, run};
 use gtstore_protocol::limits::NODE_PORT;
-use gtstore_protocol::ring::Durability;
+use gtstore_protocol::ring::{Durability, Placement};
 use gtstore_protocol::text::host_of;
 use gtstore_protocol::types::ClientId;
 use std::net::SocketAddr;
@@ -18,19 +18,37 @@ use std::ops::Range;
 /// node never takes a port that is meant for another server.
 const USUAL_PORTS: Range<u16> = 7379..7400;
 
+/// How far the sentinel's default port is above the default Redis port: 26379 for 7379.
+const SENTINEL_PORT_OFFSET: u16 = 19_000;
+
 /// The settings of the Redis port.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Settings {
     port: Port,
     advertise: Option<Addr>,
     durability: Durability,
+    placement: Placement,
     order: Order,
+    is_cluster: bool,
+    /// The port that is only a sentinel.
+    sentinel: Port,
+    /// The names of Sentinel's masters; none if the node is no sentinel.
+    master_names: Vec<String>,
 }
 
 impl Settings {
     /// Reads the Redis settings. `native` is the address on which the native protocol listens.
     pub(super) fn of(values: &Values, native: SocketAddr) -> Result<Self, String> {
-        Ok(Self {
+        let master_names = match values.list(&table::REDIS_SENTINEL) {
+            names if names.is_empty() => SentinelOptions::default().names,
+            names if names == ["off"] => Vec::new(),
+            names => names,
+        };
+        let has_sentinel = values.is_given(&table::SENTINEL);
+        let settings = Self {
+            is_cluster: values.is(&table::REDIS_CLUSTER, "on"),
+            sentinel: if has_sentinel { Port::of(values, &table::SENTINEL, native)? } else { Port::Off },
+            master_names,
             port: Port::of(values, &table::REDIS, native)?,
             advertise: values.addr(&table::ADVERTISE_REDIS),
             durability: if values.is(&table::REDIS_DURABILITY, "sync") {
@@ -38,8 +56,33 @@ impl Settings {
             } else {
                 Durability::Os
             },
+            placement: if values.is(&table::REDIS_PLACEMENT, "spread") {
+                Placement::Spread
+            } else {
+                Placement::Together
+            },
             order: if values.is(&table::REDIS_ORDER, "slot") { Order::Slot } else { Order::All },
-        })
+        };
+        settings.check_sentinel().map(|()| settings)
+    }
+
+    /// Checks that the clients of the sentinel's port can reach the master that it names.
+    fn check_sentinel(&self) -> Result<(), String> {
+        let Some(sentinel) = self.sentinel.addr(0) else { return Ok(()) };
+        let why = match self.port.addr(0) {
+            _ if self.master_names.is_empty() => "--sentinel and --redis-sentinel off do not go together",
+            None => "--sentinel and --redis off do not go together: a sentinel names a Redis port",
+            Some(redis) if redis.ip().is_loopback() && !sentinel.ip().is_loopback() => {
+                "--sentinel is beyond loopback, but its clients would not reach the Redis port: give --host or --redis"
+            }
+            Some(_) => return Ok(()),
+        };
+        Err(why.to_owned())
+    }
+
+    /// The address of the sentinel's port that is tried first by a node with this native port.
+    pub(super) fn sentinel_addr(&self, native: u16) -> Option<SocketAddr> {
+        self.sentinel.addr(usual_sentinel_port(native))
     }
 
     /// The address that is tried first by a node with this native port.
@@ -47,12 +90,13 @@ impl Settings {
         self.port.addr(usual_port(native))
     }
 
-    /// The advertised and listening addresses of the Redis port, whose hosts the certificate should contain.
+    /// The advertised and listening addresses of both ports, whose hosts the certificate should contain.
     pub(super) fn addrs(&self) -> Vec<String> {
-        self.advertise.iter().map(Addr::to_string).chain(self.addr(0).map(|addr| addr.to_string())).collect()
+        let bound = self.addr(0).into_iter().chain(self.sentinel_addr(0)).map(|addr| addr.to_string());
+        self.advertise.iter().map(Addr::to_string).chain(bound).collect()
     }
 
-    /// Where Redis Cluster clients are sent. `outer` is the address at which clients reach the native port.
+    /// Where clients of Sentinel and Redis Cluster are sent. Clients reach the native port at `outer`.
     pub(super) fn advertised(&self, bound: SocketAddr, outer: &str) -> String {
         match &self.advertise {
             Some(addr) => addr.or_port(bound.port()),
@@ -61,9 +105,10 @@ impl Settings {
         }
     }
 
-    /// Pins the bound address, so that an in-process restart reuses it.
-    pub(super) fn stay_at(&mut self, addr: SocketAddr) {
-        self.port = Port::Exact(addr);
+    /// Pins the bound addresses, so that an in-process restart reuses them.
+    pub(super) fn stay_at(&mut self, redis: &Redis) {
+        self.port = redis.bound.map_or(Port::Off, Port::Exact);
+        self.sentinel = redis.sentinel.map_or(Port::Off, Port::Exact);
     }
 }
 
@@ -71,6 +116,8 @@ impl Settings {
 pub(super) struct Redis {
     pub(super) port: redis::Port,
     pub(super) bound: Option<SocketAddr>,
+    /// Where the sentinel's own port listens.
+    pub(super) sentinel: Option<SocketAddr>,
     /// The address that is advertised to Redis clients; `None` if the port is off.
     pub(super) addr: Option<String>,
 }
@@ -90,6 +137,9 @@ impl Redis {
         let bound = settings.port.bind(usual_port(native), |addr| net.listen_redis(addr));
         let bound = bound
             .map_err(|error| format!("{CANNOT_LISTEN} for Redis clients: {error}; choose another --redis"))?;
+        let sentinel = settings.sentinel.bind(usual_sentinel_port(native), |addr| net.listen_redis(addr));
+        let sentinel = sentinel
+            .map_err(|error| format!("{CANNOT_LISTEN} as a sentinel: {error}; choose another --sentinel"))?;
         let addr = bound.map(|bound| settings.advertised(bound, outer));
         let chance = || random::id().map_err(|error| format!("no random numbers: {error}"));
         let (durability, order, pid) = (settings.durability, settings.order, std::process::id());
@@ -98,19 +148,32 @@ impl Redis {
             addr: addr.clone().unwrap_or_default(),
             durability,
             order,
+            is_cluster: settings.is_cluster,
+            sentinel: SentinelOptions { names: settings.master_names.clone(), bound: sentinel },
             pid,
             run_id: chance()?,
         };
-        let runner = run::Runner::new(run::Options { id: ClientId(chance()?), durability });
+        let runner = run::Runner::new(run::Options {
+            id: ClientId(chance()?),
+            durability,
+            placement: settings.placement,
+        });
         let usage = Usage { cpu_us: process::cpu_us, resident_bytes: process::resident_bytes };
         let port = redis::Port::new(Sessions::new(options, clock::mono()), runner, usage);
-        Ok(Self { port, bound, addr })
+        Ok(Self { port, bound, sentinel, addr })
     }
 }
 
 /// The default port for a node with this native port; 0 for a free one.
 fn usual_port(native: u16) -> u16 {
     native.checked_sub(NODE_PORT).and_then(|at| USUAL_PORTS.clone().nth(at.into())).unwrap_or(0)
+}
+
+fn usual_sentinel_port(native: u16) -> u16 {
+    match usual_port(native) {
+        0 => 0,
+        port => port + SENTINEL_PORT_OFFSET,
+    }
 }
 
 #[cfg(test)]
@@ -120,5 +183,6 @@ mod tests {
     #[test]
     fn the_default_port_is_never_one_that_another_server_may_want() {
         assert_eq!([7400, 7401, 7402, 7421, 7422, 40_000].map(usual_port), [0, 7379, 7380, 7399, 0, 0]);
+        assert_eq!([7400, 7401, 7421, 7422].map(usual_sentinel_port), [0, 26_379, 26_399, 0]);
     }
 }

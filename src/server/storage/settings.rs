@@ -87,6 +87,7 @@ impl Configured for Settings {
             (&table::HTTP, self.http.addr(listen.port()).map(|addr| addr.to_string())),
             (&table::REDIS, redis.map(|addr| addr.to_string())),
             (&table::ADVERTISE_REDIS, redis.map(|addr| self.redis.advertised(addr, &outer))),
+            (&table::SENTINEL, self.redis.sentinel_addr(listen.port()).map(|addr| addr.to_string())),
             (&table::ADVERTISE_CLIENTS, Some(outer)),
             (&table::DATA_DIR, Some(self.data_dir(listen).display().to_string())),
             (&table::MEMORY_BYTES, Some(format!("{}MiB", self.node.budget.bytes >> 20))),
@@ -147,15 +148,10 @@ impl Settings {
     }
 
     /// Pins the bound addresses, so that an in-process restart reuses them.
-    pub(super) fn stay_at(
-        &mut self,
-        listen: SocketAddr,
-        http: Option<SocketAddr>,
-        redis: Option<SocketAddr>,
-    ) {
+    pub(super) fn stay_at(&mut self, listen: SocketAddr, http: Option<SocketAddr>, redis: &redis::Redis) {
         self.listen = listen;
         http.into_iter().for_each(|http| self.http.stay_at(http));
-        redis.into_iter().for_each(|redis| self.redis.stay_at(redis));
+        self.redis.stay_at(redis);
     }
 
     /// The advertised address, by default the bound one.
@@ -231,6 +227,7 @@ fn given_options(values: &Values) -> node::Options {
         classes: Classes::parse(values.text(&table::REDIS_NOTIFY).unwrap_or_default().as_bytes())
             .unwrap_or_default(),
         page_bytes: gtstore_values::limits::PAGE_BYTES,
+        step_bytes: values.number(&table::REDIS_STEP_BYTES).unwrap_or(0) as usize,
         runs_scripts: values.is(&table::REDIS_SCRIPTS, "on"),
         script_clock: Some(gtstore_net::clock::thread_cpu),
         hint_bytes_max: values.number(&table::HINT_BYTES).unwrap_or_default(),
@@ -334,6 +331,15 @@ mod tests {
             ("--advertise-clients 0.0.0.0:1", "--advertise-clients"),
             ("--redis 7379", "--redis"),
             ("--advertise-redis 0.0.0.0:1", "--advertise-redis"),
+            ("--sentinel 26379", "--sentinel"),
+            ("--sentinel 127.0.0.1 --redis off", "--redis off"),
+            ("--sentinel 127.0.0.1 --redis-sentinel off", "--redis-sentinel off"),
+            ("--sentinel 0.0.0.0", "beyond loopback"),
+            ("--redis-sentinel ,", "1 to 16 names"),
+            ("--redis-sentinel a\tb", "without spaces"),
+            ("--redis-sentinel a,a", "once"),
+            ("--redis-sentinel a,off", "stands alone"),
+            ("--redis-cluster no", "on or off"),
             ("--redis-durability memory", "--redis-durability"),
             ("--http-host n1.example,n2:8401", "--http-host"),
             ("--http-role voter", "--http-role"),

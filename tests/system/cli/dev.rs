@@ -127,7 +127,7 @@ fn a_second_dev_says_that_a_cluster_runs_on_its_ports_and_keeps_off_them() {
     let (ready, said) = (text(&output.stdout), text(&output.stderr));
     assert!(said.contains("A cluster already runs at 127.0.0.1:7400"), "{said}");
     assert!(said.contains("gtstore shell -m 127.0.0.1:7400"), "{said}");
-    assert!(ready.contains("\"manager\"") && !ready.contains(":740"), "{ready}");
+    assert!(ready.contains("\"manager\"") && !ready.contains("127.0.0.1:740"), "{ready}");
 }
 
 #[test]

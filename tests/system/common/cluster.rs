@@ -41,6 +41,11 @@ impl Cluster {
         Self::made(nodes, rep, SECTORS, &[], node_args)
     }
 
+    /// One whose Redis databases are spread, so that their keys have several sets of owners.
+    pub fn spread(nodes: usize, rep: usize) -> Self {
+        Self::with_node_args(nodes, rep, &["--redis-placement", "spread"])
+    }
+
     /// One with this many sectors, and further arguments for its manager.
     pub fn of(nodes: usize, rep: usize, sectors: usize, manager_args: &[&str]) -> Self {
         Self::made(nodes, rep, sectors, manager_args, &[])
@@ -196,7 +201,7 @@ impl Cluster {
     }
 
     /// The number of a keyspace's keys that a node stores; none if it does not list them.
-    fn keys_at(&self, node: &Server, keyspace: &str) -> Option<usize> {
+    pub fn keys_at(&self, node: &Server, keyspace: &str) -> Option<usize> {
         let mut client = Client::with(&node.addr(), self.credentials.clone());
         let (mut keys, mut after) = (0, None);
         loop {

@@ -74,6 +74,13 @@ fn containers_that_are_cut_off_killed_or_removed_lose_no_write() {
     compose.wait_until_well(5);
     post(&compose, "first post");
     assert_eq!(redis(&compose, 7379, "set visits 1"), "OK");
+    wait_until("one master with a published address", || {
+        let [first, second] =
+            [7379, 7380].map(|port| redis(&compose, port, "sentinel get-master-addr-by-name mymaster"));
+        let published =
+            |node: u16| format!("[\"node{node}.localhost\", \"{}\"]", &compose.addr(7378 + node)[10..]);
+        (first == second && (1..=5).map(published).any(|addr| addr == first)).then_some(())
+    });
     assert_eq!(Http::to(&compose.addr(8400)).get("/").status, 200);
 
     let (network, cut, killed) =

@@ -7,7 +7,7 @@ use crate::common::wait_until;
 use gtstore::client::Store;
 use gtstore_protocol::ring::{Change, MemberState, Slot, Table};
 use gtstore_protocol::types::{Epoch, NodeId, SectorId};
-use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterCommand, ClusterPlan};
+use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterCommand, ClusterPlan, Objection};
 use gtstore_protocol::wire::decode_table;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,10 +25,20 @@ pub(crate) fn command(cluster: &Cluster, command: ClusterCommand) -> Result<Clus
     }
 }
 
+/// Stages a change. Like the command line, it asks again while the manager says that it cannot decide yet.
+fn stage(cluster: &Cluster, change: Change) -> Result<ClusterPlan, String> {
+    wait_until("the manager to decide on a change", || {
+        match command(cluster, ClusterCommand::Stage(change)) {
+            Err(why) if Objection::read(&why) == Objection::NotYet => None,
+            decided => Some(decided),
+        }
+    })
+}
+
 /// Stages these changes and applies them, as soon as nothing else moves.
 pub(crate) fn change(cluster: &Cluster, changes: &[Change]) {
     for &change in changes {
-        command(cluster, ClusterCommand::Stage(change)).unwrap();
+        stage(cluster, change).unwrap();
     }
     wait_until("the plan to be applied", || {
         let plan = command(cluster, ClusterCommand::Plan).unwrap();
@@ -267,7 +277,7 @@ fn a_plan_is_looked_at_applied_at_its_epoch_and_called_off() {
     assert_eq!(nothing.unwrap_err(), "nothing is staged");
 
     let before = table(&cluster.manager);
-    let plan = command(&cluster, ClusterCommand::Stage(Change::Join(new))).unwrap();
+    let plan = stage(&cluster, Change::Join(new)).unwrap();
     assert_eq!((plan.moves, plan.staged.len()), (48, 1), "{plan:?}");
     let stale = command(&cluster, ClusterCommand::Apply { epoch: before.epoch }).unwrap_err();
     assert!(stale.contains("the table has changed since"), "{stale}");

@@ -8,7 +8,7 @@ use std::fs;
 use std::process::Command;
 
 /// The start of a row of the page of limits, and the constants whose values it must have.
-const ROWS: [(&str, &[&str]); 39] = [
+const ROWS: [(&str, &[&str]); 42] = [
     ("Key |", &["KEY_BYTES_MAX"]),
     ("Value |", &["VALUE_BYTES_MAX"]),
     ("Siblings of a key", &["SIBLINGS_MAX", "SIBLING_BYTES_MAX"]),
@@ -20,7 +20,10 @@ const ROWS: [(&str, &[&str]); 39] = [
     ("Calls in flight", &["CLIENT_CALLS_MAX", "CLIENT_BYTES_MAX"]),
     ("Backups", &["BACKUPS_MAX", "CHAIN_RUNS_MAX"]),
     ("One erasure", &["PREFIXES_MAX", "ERASURES_MAX"]),
-    ("One imported record", &["IMPORT_LINE_BYTES_MAX", "IMPORT_SETTINGS_BYTES_MAX"]),
+    (
+        "One imported record",
+        &["IMPORT_LINE_BYTES_MAX", "IMPORT_RECORD_BYTES_MAX", "IMPORT_SETTINGS_BYTES_MAX"],
+    ),
     ("Keys of a transaction", &["TRANSACTION_KEYS_MAX"]),
     ("Comparisons", &["TRANSACTION_OPS_MAX"]),
     ("Runs of", &["CLOSURE_RUNS_MAX"]),
@@ -29,8 +32,11 @@ const ROWS: [(&str, &[&str]); 39] = [
     ("A collection", &["VALUE_BYTES_MAX"]),
     ("A string", &["LARGE_VALUE_BYTES_DEFAULT", "LARGE_VALUE_BYTES_MAX"]),
     ("A MULTI", &["REDIS_TRANSACTION_KEYS_MAX"]),
-    ("The replies about one key", &["REDIS_BATCH_REPLY_BYTES_MAX", "REDIS_REPLY_BYTES_MAX"]),
+    ("The replies about one key", &["REDIS_BATCH_REPLY_BYTES_MAX"]),
+    ("The replies of KEYS", &["REDIS_REPLY_BYTES_MAX"]),
+    ("A step", &["STEP_BYTES_MAX"]),
     ("A pattern", &["REDIS_PATTERN_BYTES_MAX"]),
+    ("Client tracking", &["REDIS_TRACKED_BYTES_MAX", "REDIS_TRACKING_PREFIXES_MAX"]),
     ("Members drawn", &["REDIS_PICKS_MAX"]),
     (
         "A request |",

@@ -1,6 +1,7 @@
 //! Keyspaces with a bound on their bytes, as Redis clients and others see them.
 
 use super::client::{Client, Value};
+use super::refusals::health;
 use super::store::{clients, exec, pipeline};
 use crate::common::cluster::Cluster;
 use crate::common::secure::{gtstore, printed};
@@ -105,4 +106,40 @@ fn a_full_keyspace_refuses_what_grows_and_takes_the_rest() {
         store.delete("big").unwrap();
         wait_until("room", || store.put("a", "1").ok());
     }
+}
+
+/// Takes a job as Laravel's workers do.
+pub const TAKE: &str =
+    "local job = redis.call('lpop', KEYS[1]) if job then redis.call('zadd', KEYS[2], 1, job) end return job";
+
+#[test]
+fn the_scripts_of_workers_drain_a_full_database_and_those_of_producers_are_refused() {
+    // Neither its removals, which find nothing, nor its TTL make room.
+    const ADD: &str = "redis.call('zrem', KEYS[2], 'absent') redis.call('zremrangebyscore', KEYS[2], 5, 6)
+        redis.call('lrem', KEYS[1], 0, 'absent') redis.call('expire', KEYS[1], 1000)
+        return redis.call('rpush', KEYS[1], 'more')";
+    let mut cluster = Cluster::spread(4, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    let jobs: String = (0..20).map(|job| format!(" {job:0200}")).collect();
+    let fill =
+        [format!("SET big {}", "b".repeat(20_000)), format!("RPUSH {{q}}jobs{jobs}"), "SADD a m".to_owned()];
+    assert_eq!(pipeline(&mut client, &fill), ["OK", "20", "1"]);
+    keyspace(&cluster, "set redis-0 --max-bytes 10KiB");
+    for mut client in clients(&mut cluster) {
+        let sets: Vec<String> = (0..32).map(|key| format!("SET probe{key} 1")).collect();
+        wait_until("the bound", || {
+            pipeline(&mut client, &sets).iter().all(|it| it.starts_with("-OOM")).then_some(())
+        });
+    }
+    // The first target has the owners of the queue, and most of the others do not.
+    for (job, taken) in
+        (0..20).map(|job| (job, if job == 0 { "{q}taken".to_owned() } else { format!("taken{job}") }))
+    {
+        let mut eval = |text| client.call(&["EVAL", text, "2", "{q}jobs", &taken]).unwrap();
+        assert_eq!(eval(TAKE).text(), format!("{job:0200}"));
+        assert!(eval(ADD).to_string().starts_with("-OOM"), "job {job}");
+        assert_eq!(client.ask(&format!("ZREM {taken} {job:0200}")), "1");
+    }
+    assert_eq!(pipeline(&mut client, &["EXISTS {q}jobs", "SMOVE a b m", "RENAME b c"]), ["0", "1", "OK"]);
+    assert!(health(&cluster, "table").contains("EVAL on \"{q}jobs\" in redis-0"));
 }

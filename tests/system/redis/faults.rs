@@ -62,7 +62,9 @@ fn each_command_is_applied_once_while_a_leader_is_killed() {
 
     cluster.nodes[1].kill();
     let refused = wait_until("a node that knows that it is alone", || {
-        Some(workers[0].ask("INCR count0")).filter(|reply| !reply.starts_with("-ERR outcome unknown"))
+        // Such a node closes a connection that it has refused.
+        Some(Client::of(&mut cluster.nodes[0]).ask("INCR count0"))
+            .filter(|reply| !reply.starts_with("-ERR outcome unknown"))
     });
     assert!(refused.starts_with("-CLUSTERDOWN"), "{refused}");
 }

@@ -7,7 +7,7 @@ use crate::common::wait_until;
 #[test]
 fn a_hash_that_nobody_touches_goes_with_its_last_field() {
     // On four nodes some keys have other owners than the rest.
-    let mut cluster = Cluster::new(4, 3);
+    let mut cluster = Cluster::spread(4, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
     let list = |suffix: &str| String::from_iter((0..300).map(|number| format!(" field{number}{suffix}")));
     assert_eq!(client.ask(&format!("HSETEX stays EX 1000 FIELDS 300{}", list(" value"))), "1");

@@ -192,6 +192,15 @@ fn the_last_record_of_a_key_wins_and_ttls_apply_to_collections() {
     assert!(matches!(client.run("TTL c"), Value::Integer(1..=1000)));
 }
 
+#[test]
+fn a_pending_entry_without_its_entry_fails_until_an_upgrade_is_finished() {
+    let mut cluster = Cluster::at_old_level(1, 1);
+    assert_eq!(Client::of(&mut cluster.nodes[0]).ask("SET other 1"), "OK");
+    let elements = r#"[["ids","1-0","1","1-0"],["group","g","1-0","1"],["pending","g","ann","1-0","5","1"]]"#;
+    let record = format!(r#"{{"key":"log","type":"stream","elements":{elements}}}"#);
+    says(run(&cluster, &["import", "-", "-k", "redis-0"], &record), 2, "no longer has needs level 11");
+}
+
 /// The Redis is the first `redis-server` in `PATH`, of version 7 or later. Valkey has that name too.
 #[test]
 fn a_snapshot_of_redis_brings_its_collections() {

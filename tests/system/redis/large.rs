@@ -41,7 +41,7 @@ fn a_long_string_is_served_and_other_protocols_refuse_it_or_carry_it_whole() {
 /// Django's `set_many` is a MULTI of one MSET, and an EXPIRE for each key. A debug build gets fewer keys.
 #[test]
 fn a_multi_of_several_mib_is_one_step_in_one_group_and_across_groups() {
-    let mut cluster = Cluster::new(4, 3);
+    let mut cluster = Cluster::spread(4, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
     keyspace(&cluster, "create redis-0 --strong --durability os");
     let (value, page) = ("v".repeat(50_000), "p".repeat(1_500_000));

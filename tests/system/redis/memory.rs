@@ -1,5 +1,6 @@
 //! A node with a small memory budget, measured by the kernel.
 
+use super::bounds::TAKE;
 use super::client::{Client, encode};
 use super::store::pipeline;
 use crate::common::cluster::Cluster;
@@ -26,7 +27,7 @@ fn a_full_node_refuses_puts_closes_stuck_readers_is_drained_and_takes_puts_again
     let mut client = Client::of(&mut cluster.nodes[0]);
     let big = format!("SET big {}", "b".repeat(500_000));
     // Both lists exist, because the readers below may drive the node to the stage at which it takes no new key.
-    assert_eq!(pipeline(&mut client, &[&big, "RPUSH jobs a b c", "RPUSH taken z"]), ["OK", "3", "1"]);
+    assert_eq!(pipeline(&mut client, &[&big, "RPUSH jobs s a b c", "RPUSH taken z"]), ["OK", "4", "1"]);
     let is_refused = |&round: &usize| {
         let sets: Vec<String> = keys(round).map(|key| format!("SET {key} v")).collect();
         pipeline(&mut client, &sets).iter().any(|reply| reply.starts_with("-OOM"))
@@ -37,6 +38,8 @@ fn a_full_node_refuses_puts_closes_stuck_readers_is_drained_and_takes_puts_again
         let health = gtstore(&[], &["--manager", &cluster.manager.addr(), "health"], "");
         String::from_utf8_lossy(&health.stdout).contains("memory").then_some(())
     });
+
+    assert_eq!(client.call(&["EVAL", TAKE, "2", "jobs", "reserved"]).unwrap().text(), "s");
 
     // Together they ask for twelve times the budget.
     let mut stuck: Vec<Client> = (0..50).map(|_| Client::of(&mut cluster.nodes[0])).collect();

@@ -2,8 +2,8 @@
 
 use super::client::{Client, Value};
 use super::store::{clients, pipeline};
-use crate::common::Stop;
 use crate::common::cluster::Cluster;
+use crate::common::{Stop, wait_until};
 
 fn eval(client: &mut Client, text: &str, rest: &[&str]) -> Value {
     client.call(&[&["EVAL", text], rest].concat()).unwrap()
@@ -40,7 +40,7 @@ fn scripts_on_keys_of_different_owners_are_atomic_and_do_not_lose_to_a_busy_key(
         redis.call('hset', 'job' .. job, 'turn', turn)
         redis.call('get', 'busy')
         return {job, turn}";
-    let mut cluster = Cluster::new(5, 3);
+    let mut cluster = Cluster::spread(5, 3);
     let mut workers: Vec<Client> = (0..6).map(|at| Client::of(&mut cluster.nodes[at % 3])).collect();
     let mut other = Client::of(&mut cluster.nodes[4]);
     let jobs: String = (1..=JOBS).map(|job| format!(" {job}")).collect();
@@ -71,7 +71,7 @@ fn scripts_on_keys_of_different_owners_are_atomic_and_do_not_lose_to_a_busy_key(
 
 #[test]
 fn a_script_that_a_limit_ends_changes_nothing_on_any_owner() {
-    let mut cluster = Cluster::new(4, 3);
+    let mut cluster = Cluster::spread(4, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
     let endless = "for i = 1, 20 do redis.call('set', 'k' .. i, i) end while true do end";
     assert!(eval(&mut client, endless, &["0"]).to_string().contains("ran for too long"));
@@ -97,7 +97,7 @@ fn a_node_that_runs_no_scripts_refuses_them_and_leaves_those_on_its_keys_to_the_
 
 #[test]
 fn a_script_publishes_once_and_only_if_it_is_committed() {
-    let mut cluster = Cluster::new(4, 3);
+    let mut cluster = Cluster::spread(4, 3);
     let [mut client, mut listener] = [0, 1].map(|at| Client::of(&mut cluster.nodes[at]));
     assert_eq!(listener.ask("SUBSCRIBE news"), r#"["subscribe", "news", 1]"#);
     // It runs again for each key, since the next one depends on it.
@@ -111,4 +111,93 @@ fn a_script_publishes_once_and_only_if_it_is_committed() {
     assert_eq!([client.ask("EXEC"), client.ask("PUBLISH news last")], ["[nil]", "1"]);
     let heard = [(); 3].map(|()| listener.receive().unwrap().items()[2].text());
     assert_eq!(heard, ["first", "second", "last"]);
+}
+
+#[test]
+fn a_script_scans_a_large_database_in_pages_that_it_can_unpack() {
+    // It passes the cursor as a number, as WordPress' object cache does.
+    const SCAN: &str = "local cursor, count = 0, 0
+        repeat
+            local page = redis.call('scan', cursor, 'match', ARGV[1])
+            cursor = tonumber(page[1])
+            count = count + select('#', unpack(page[2]))
+            if ARGV[2] and #page[2] > 0 then redis.call(ARGV[2], unpack(page[2])) end
+        until cursor == 0
+        return count";
+    let mut cluster = Cluster::new(1, 1);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    for round in 0..15 {
+        let pairs: String = (0..1000).map(|at| format!(" site{}:{round}:{at} x", at % 100)).collect();
+        assert_eq!(client.ask(&format!("MSET{pairs}")), "OK");
+    }
+    assert_eq!(eval(&mut client, SCAN, &["0", "site*"]), Value::Integer(15_000));
+    assert_eq!(eval(&mut client, SCAN, &["0", "site7:*", "del"]), Value::Integer(150));
+    assert_eq!(pipeline(&mut client, &["KEYS site7:*", "DBSIZE"]), ["[]", "14850"]);
+}
+
+#[test]
+fn the_listings_of_a_script_show_its_own_writes() {
+    const CHANGE: &str = "local function sorted(keys) table.sort(keys) return table.concat(keys, ' ') end
+        redis.call('del', 'k:deleted', 'k:retyped') redis.call('rpush', 'k:retyped', 1)
+        redis.call('set', 'k:new', 1) redis.call('set', 'k:changed', 2) redis.call('set', 'other', 1)
+        local strings = redis.call('scan', 0, 'match', 'k:*', 'type', 'string')
+        return {sorted(redis.call('keys', 'k:*')), strings[1], sorted(strings[2]), redis.call('dbsize')}";
+    const EMPTY: &str = "local count = 0
+        for key in function() return redis.call('randomkey') or nil end do count = count + redis.call('del', key) end
+        return count";
+    let mut cluster = Cluster::spread(4, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    assert_eq!(client.ask("MSET k:kept 1 k:changed 1 k:deleted 1 k:retyped 1"), "OK");
+    let listed = r#"["k:changed k:kept k:new k:retyped", "0", "k:changed k:kept k:new", 5]"#;
+    assert_eq!(eval(&mut client, CHANGE, &["0"]).to_string(), listed);
+    assert_eq!(eval(&mut client, EMPTY, &["0"]), Value::Integer(5));
+    assert_eq!(client.ask("DBSIZE"), "0");
+}
+
+#[test]
+fn publish_in_a_script_answers_0_only_while_nobody_listens() {
+    // The second script uses keys of several groups, and so runs at the node that was asked.
+    const SCRIPTS: [&str; 2] = [
+        "return redis.call('publish', ARGV[1], 'm')",
+        "for at = 1, 16 do redis.call('get', 'k' .. at) end return redis.call('publish', ARGV[1], 'm')",
+    ];
+    let mut cluster = Cluster::spread(4, 3);
+    let mut all = clients(&mut cluster);
+    let mut counts = |channel: &str| -> Vec<String> {
+        let both =
+            |client: &mut Client| SCRIPTS.map(|text| eval(client, text, &["1", "k", channel]).to_string());
+        all.iter_mut().flat_map(both).collect()
+    };
+    wait_until("the filters", || (counts("news") == ["0"; 8]).then_some(()));
+    let [mut listener, mut matcher] = [2, 3].map(|at| Client::of(&mut cluster.nodes[at]));
+    listener.run("SUBSCRIBE news");
+    assert_eq!([counts("news"), counts("room.1")], [["1"; 8], ["0"; 8]]);
+    matcher.run("PSUBSCRIBE room.*");
+    assert_eq!(counts("room.1"), ["1"; 8]);
+    drop(listener);
+    wait_until("the end of the subscription", || (counts("news") == ["0"; 8]).then_some(()));
+}
+
+#[test]
+fn commands_without_keys_answer_in_a_script_as_they_do_outside_or_fail() {
+    let mut cluster = Cluster::new(3, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    assert_eq!(client.ask("SET a 1"), "OK");
+    let mut both = |line: &str| {
+        let words: Vec<&str> = ["0"].into_iter().chain(line.split(' ')).collect();
+        (client.run(line), eval(&mut client, "return redis.pcall(unpack(ARGV))", &words))
+    };
+    for line in
+        ["WAIT 1 0", "WAIT 1 -1", "WAIT x 0", "PING", "PING a", "PING a b", "ECHO a", "DBSIZE", "RANDOMKEY"]
+    {
+        let (outside, inside) = both(line);
+        assert_eq!(inside, outside, "{line}");
+    }
+    for line in ["INFO", "INFO server", "INFO replication"] {
+        let (outside, inside) = both(line);
+        assert!(inside.text().lines().all(|said| outside.text().lines().any(|it| it == said)), "{line}");
+    }
+    for line in ["INFO memory", "PUBSUB CHANNELS", "CLIENT ID"] {
+        assert!(matches!(both(line).1, Value::Error(_)), "{line}");
+    }
 }

@@ -119,6 +119,14 @@ fn a_cluster_client_learns_of_a_node_that_joins_and_a_plain_one_notices_nothing(
 }
 
 #[test]
+fn the_cache_of_redis_py_is_used_and_follows_changes() {
+    let Some((_, mut command)) = scripts().next().filter(|(ending, _)| *ending == "py") else { return };
+    let mut cluster = Cluster::new(3, 3);
+    command.arg(format!("{SOURCES}/cache.py")).arg(port_of(&mut cluster));
+    assert_eq!(output_of(&mut command, ""), "cached\n");
+}
+
+#[test]
 fn the_examples_of_the_manual_run() {
     let page = std::fs::read_to_string("docs/redis.md").unwrap();
     let source = |name: &str| std::fs::read_to_string(format!("{SOURCES}/{name}")).unwrap();

@@ -108,6 +108,30 @@ fn exec_fails_after_every_change_of_a_watched_key_and_after_nothing_else() {
 }
 
 #[test]
+fn a_key_that_is_too_long_is_absent_and_cannot_be_created() {
+    let mut cluster = Cluster::new(1, 1);
+    let (mut client, long) = (Client::of(&mut cluster.nodes[0]), "x".repeat(1100));
+    for database in ["default", "0"] {
+        assert_eq!(pipeline(&mut client, &[&format!("SELECT {database}"), "SET short a"]), ["OK", "OK"]);
+        let reads = ["GET #", "MGET short #", "EXISTS short #", "TTL #", "HGETALL #", "DEL #"];
+        let replies = pipeline(&mut client, &reads.map(|line| line.replace('#', &long)));
+        assert_eq!(replies, ["nil", r#"["a", nil]"#, "1", "-2", "[]", "0"], "in {database}");
+        assert!(client.ask(&format!("SET {long} v")).starts_with("-ERR"));
+    }
+    assert_eq!(exec(&mut client, &[&format!("GET {long}"), "INCR n"]), "[nil, 1]");
+    let mut eval = |text| client.call(&["EVAL", text, "1", &long]).unwrap().to_string();
+    assert_eq!(
+        eval("return {redis.call('exists', KEYS[1], KEYS[1] .. 'y'), redis.call('incr', 'n')}"),
+        "[0, 2]"
+    );
+    assert!(eval("redis.call('incr', 'n') redis.call('set', KEYS[1], 1)").contains("1024"));
+    for write in ["MSET n 9 # v", "RENAME n #", "HSET # f v"] {
+        assert!(client.ask(&write.replace('#', &long)).contains("1024"), "{write}");
+    }
+    assert_eq!(client.ask("GET n"), "\"2\"");
+}
+
+#[test]
 fn a_lifetime_in_a_transaction_starts_no_earlier_than_its_command() {
     let mut cluster = Cluster::new(1, 1);
     let mut client = Client::of(&mut cluster.nodes[0]);
@@ -144,7 +168,7 @@ fn commands_beyond_the_limits_work_or_say_why_not() {
     assert_eq!(client.ask(&format!("SET big {largest} NX EX 100")), "OK");
     assert_eq!(client.run("GETDEL big").text(), largest);
     assert!(client.ask(&format!("SET big {largest}x")).starts_with("-ERR value exceeds"));
-    for line in [format!("GET {half}"), format!("MSET a 1 {half} 2")] {
+    for line in [format!("SET {half} 1"), format!("MSET a 1 {half} 2")] {
         assert!(client.ask(&line).starts_with("-ERR the "), "{}", &line[..10]);
     }
     assert!(client.ask(&format!("MSET a 1 b {largest}x")).starts_with("-ERR"));
@@ -216,8 +240,8 @@ fn a_multi_is_discarded_as_a_whole_if_a_limit_refuses_one_command() {
 }
 
 #[test]
-fn a_collection_beyond_a_values_size_works_in_transactions_but_is_not_copied() {
-    let mut cluster = Cluster::new(5, 3);
+fn a_collection_beyond_a_values_size_works_in_transactions_and_is_renamed() {
+    let mut cluster = Cluster::spread(5, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
     let jobs = words(100, |at| format!("{at:05000}"));
     assert_eq!(pipeline(&mut client, &vec![format!("RPUSH queue {jobs}"); 3]), ["100", "200", "300"]);
@@ -225,7 +249,8 @@ fn a_collection_beyond_a_values_size_works_in_transactions_but_is_not_copied() {
     for (at, key) in words(8, |at| format!("k{at}")).split(' ').enumerate() {
         assert_eq!(client.run(&format!("LMOVE queue {key} LEFT LEFT")).text(), format!("{at:05000}"));
         assert_eq!(exec(&mut client, &["RPUSH queue x", &format!("LLEN {key}")]), "[300, 1]");
-        assert!(client.ask(&format!("RENAME queue {key}")).contains("at most 1 MiB"));
+        let there_and_back = [format!("RENAME queue {key}:all"), format!("RENAME {key}:all queue")];
+        assert_eq!(pipeline(&mut client, &there_and_back), ["OK", "OK"]);
         let lines = ["EXPIRE queue 1000", &format!("RENAME {key} new{key}")];
         assert_eq!(exec(&mut client, &lines), "[1, OK]");
     }
@@ -235,11 +260,12 @@ fn a_collection_beyond_a_values_size_works_in_transactions_but_is_not_copied() {
 
 #[test]
 fn a_refused_command_on_a_large_collection_gives_the_true_reason_and_removes_nothing() {
-    let mut cluster = Cluster::new(5, 3);
+    let mut cluster =
+        Cluster::with_node_args(5, 3, &["--redis-placement", "spread", "--redis-step-bytes", "0"]);
     let mut client = Client::of(&mut cluster.nodes[0]);
     let jobs = words(9, |at| format!("{}{at}", "x".repeat(100_000)));
     assert_eq!(pipeline(&mut client, &vec![format!("RPUSH {{q}} {jobs}"); 10])[9], "90");
-    assert!(client.ask("LPOP {q} 90").contains("would exceed 8 MiB"));
+    assert!(client.ask("LPOP {q} 90").contains("would exceed the limit of a step"));
     for key in words(8, |at| format!("k{at}")).split(' ') {
         assert_eq!(client.ask(&format!("SET {key} text")), "OK");
         assert!(client.ask(&format!("LMOVE {{q}} {key} LEFT LEFT")).starts_with("-WRONGTYPE"));
@@ -247,8 +273,6 @@ fn a_refused_command_on_a_large_collection_gives_the_true_reason_and_removes_not
     assert_eq!(client.ask("LLEN {q}"), "90");
     // A command on several keys can run at the node that was asked, where a reply may be larger.
     assert_eq!(client.run("LMPOP 2 {q}none {q} LEFT COUNT 90").items()[1].items().len(), 90);
-    let element = format!("RPUSH {{q}} {}", "x".repeat(2 << 20));
-    assert!(client.ask(&element).contains("at most 1 MiB") && client.ask("EXISTS {q}") == "0");
 }
 
 #[test]
@@ -314,7 +338,7 @@ fn a_pipeline_on_one_key_runs_in_order_whatever_its_replies_weigh() {
 
 #[test]
 fn every_node_lists_every_key_once() {
-    let mut cluster = Cluster::new(4, 3);
+    let mut cluster = Cluster::spread(4, 3);
     let mut clients = clients(&mut cluster);
     assert_eq!(pipeline(&mut clients[0], &["RANDOMKEY", "DBSIZE", "SCAN 0"]), ["nil", "0", "[\"0\", []]"]);
     for first in (0..1500).step_by(100) {
@@ -360,7 +384,7 @@ fn an_eventual_keyspace_takes_plain_reads_and_writes_only() {
 
 #[test]
 fn a_group_read_of_streams_that_is_too_large_for_a_transaction_delivers_from_each() {
-    let mut cluster = Cluster::new(4, 3);
+    let mut cluster = Cluster::spread(4, 3);
     let (mut client, streams) = (Client::of(&mut cluster.nodes[0]), ["a", "b", "c", "d", "e", "f"]);
     let entry = "x".repeat(300_000);
     for stream in streams {

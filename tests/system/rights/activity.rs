@@ -2,6 +2,7 @@
 
 use super::{Closed, bearer};
 use crate::common::secure::{complaint, gtstore, text};
+use crate::http::client::Http;
 use gtstore_access::admin::Change;
 
 #[test]
@@ -47,4 +48,23 @@ fn looking_at_the_keys_of_requests_is_audited() {
     closed.web().ask("GET", "/v1/activity/slow", &ann, b"");
     let audit = || closed.cluster.ok(&["audit", "keys", "--of", "ann"]);
     crate::common::wait_until("the audit", || audit().contains("activity").then_some(()));
+}
+
+#[test]
+fn health_names_the_key_of_a_refused_command_only_to_those_who_may_read_everything() {
+    let mut closed = Closed::new();
+    let (ann, olga) = (closed.user("ann", &["read *", "write *"]), closed.user("olga", &["role cluster"]));
+    assert!(closed.redis(&ann).ask("SETRANGE secret 100000000 x").starts_with("-ERR"));
+    let (manager, tls) = (closed.cluster.manager.addr(), closed.cluster.admin());
+    for (token, sees_key) in [(&ann, true), (&olga, false)] {
+        let printed =
+            gtstore(&[("GTSTORE_TOKEN", token)], &["-m", &manager, "--tls", text(&tls), "health"], "");
+        let mut reports = vec![String::from_utf8(printed.stdout).unwrap()];
+        for addr in &closed.http {
+            reports.push(Http::to(addr).ask("GET", "/v1/cluster/health", &bearer(token), b"").text());
+        }
+        for report in reports {
+            assert!(report.contains("SETRANGE") && report.contains("secret") == sees_key, "{report}");
+        }
+    }
 }

@@ -31,3 +31,25 @@ fn the_events_of_a_key_need_the_right_to_read_it() {
     assert_eq!([client.ask("SET {open:}secret 1"), client.ask("SET open: 1")], ["OK"; 2]);
     assert_eq!(next(&mut subscriber), r#"["message", "__keyevent@0__:set", "open:"]"#);
 }
+
+#[test]
+fn notifications_are_turned_on_by_an_operator_or_by_a_writer_of_the_whole_database() {
+    let mut closed = Closed::new();
+    for (name, right, reply) in [
+        ("ann", "role cluster", "OK"),
+        ("bob", "write KEYSPACE/*", "OK"),
+        ("cay", "write KEYSPACE/a*", "-NOPERM cay lacks a right: write KEYSPACE/*"),
+    ] {
+        let token = closed.user(name, &[right]);
+        assert_eq!(closed.redis(&token).ask("CONFIG SET notify-keyspace-events Ex"), reply);
+    }
+}
+
+#[test]
+fn a_publisher_cannot_announce_another_master() {
+    let mut closed = Closed::new();
+    let token = closed.user("ann", &["write @channels/*"]);
+    let mut client = closed.redis(&token);
+    assert_eq!(client.ask("PUBLISH news hello"), "0");
+    assert!(client.ask("PUBLISH +switch-master elsewhere").starts_with("-NOPERM"));
+}

@@ -10,6 +10,7 @@ mod redis_route;
 mod requests;
 mod scripts;
 mod table;
+mod tracking;
 
 use crate::common::client::Client;
 use crate::common::cluster::Cluster;

@@ -4,6 +4,7 @@ mod browsers;
 mod commands;
 mod lasting;
 mod modes;
+mod redis_password;
 
 use crate::common::cluster::Cluster;
 use crate::common::secure::gtstore;

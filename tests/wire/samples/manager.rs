@@ -1,7 +1,7 @@
 //! What nodes and the manager say to each other.
 
 use super::*;
-use gtstore_protocol::ring::LostCopies;
+use gtstore_protocol::ring::{LostCopies, Placement};
 use gtstore_protocol::types::{Actor, Instant};
 use gtstore_protocol::wire::manager::{Arrived, Capacity, Join};
 
@@ -31,7 +31,22 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         ("", NodeToManager::HandedOver),
         ("", NodeToManager::Resizing { since: Epoch(9), is_done: true }),
         ("", NodeToManager::Drained { epoch: Epoch(9), keyspaces: vec![KeyspaceId(0x2001)] }),
-        ("", NodeToManager::WantKeyspace { name: "redis-0".to_owned(), durability: Durability::Os }),
+        (
+            "",
+            NodeToManager::WantKeyspace {
+                name: "redis-0".to_owned(),
+                durability: Durability::Os,
+                placement: None,
+            },
+        ),
+        (
+            "together",
+            NodeToManager::WantKeyspace {
+                name: "redis-0".to_owned(),
+                durability: Durability::Os,
+                placement: Some(Placement::Together),
+            },
+        ),
         ("", NodeToManager::WantFlush { keyspace: KeyspaceId(92), seen: WallMs(93) }),
         ("", NodeToManager::WantSeal { keyspace: KeyspaceId(92), name: "redis-0".to_owned() }),
         ("", NodeToManager::Flush { keyspace: KeyspaceId(92), seal: Epoch(94) }),

@@ -193,6 +193,7 @@ family!(PeerRequest {
     OfferCopies,
     AskTime,
     Probe,
+    Busy,
     FetchTable,
     PushTable,
     FetchChanges,

@@ -138,6 +138,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("keep", transfer(TransferRole::Fallback(NodeId(61)))),
         ("", PeerRequest::Doubt { place: place() }),
         ("", PeerRequest::Probe { epoch: Epoch(20) }),
+        ("", PeerRequest::Busy { owners: vec![NodeId(3), NodeId(260)], ms: 10_000 }),
         ("", PeerRequest::AskAfter { node: NodeId(26) }),
         ("", PeerRequest::AskRedisAddr),
         ("", PeerRequest::Down { nodes: vec![NodeId(7), NodeId(300)], hops: 15 }),

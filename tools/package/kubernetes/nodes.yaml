@@ -10,6 +10,7 @@ spec:
     - {name: native, port: 7401}
     - {name: https, port: 8401}
     - {name: redis, port: 6379, targetPort: redis}
+    - {name: sentinel, port: 26379}
 ---
 # Gives each node its name.
 apiVersion: v1
@@ -86,12 +87,14 @@ spec:
               value: "gtstore-manager-0.gtstore-manager.$(NAMESPACE).svc,\
                 gtstore-manager-1.gtstore-manager.$(NAMESPACE).svc,\
                 gtstore-manager-2.gtstore-manager.$(NAMESPACE).svc"
+            - {name: GTSTORE_NODE_SENTINEL, value: "0.0.0.0:26379"}
             - {name: GTSTORE_NODE_TLS, value: /data/tls}
             - {name: GTSTORE_NODE_INVITATION_FILE, value: /invitation/nodes}
           ports:
             - {name: native, containerPort: 7401}
             - {name: https, containerPort: 8401}
             - {name: redis, containerPort: 7379}
+            - {name: sentinel, containerPort: 26379}
           # Unlike /readyz, it holds up a drain while a node is out of disk space or memory.
           readinessProbe: {httpGet: {path: /readyz/drain, port: https}, periodSeconds: 2, timeoutSeconds: 2}
           # It is answered while the node reads its log back, so no startup probe is needed.

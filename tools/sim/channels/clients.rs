@@ -43,7 +43,7 @@ struct Subscriber {
 impl Clients {
     /// Makes one random client connect, subscribe or publish.
     pub(super) fn act(&mut self, rng: &mut Rng, world: &mut World) {
-        self.publishers.retain(|&conn| world.node_of(conn).is_some());
+        self.publishers.retain(|&conn| world.is_connected(conn));
         let Some(&node) = rng.pick(&joined_nodes(world)) else { return };
         let channel = self.channels.saturating_sub(rng.index(CHANNELS_IN_USE));
         if self.publishers.len() < PUBLISHERS {
@@ -64,8 +64,8 @@ impl Clients {
         }
     }
 
-    /// Records what the clients have received. It must be called before each action, so that a confirmation is placed
-    /// rightly among the messages.
+    /// Records what the clients have received. It must be called before each action, so that it is known exactly which
+    /// messages were published before each subscription was confirmed.
     pub(super) fn hear(&mut self, world: &mut World) -> Result<(), String> {
         for (&conn, subscriber) in &mut self.subscribers {
             for reply in world.take_replies(conn) {
@@ -81,7 +81,7 @@ impl Clients {
                     {
                         subscriber.got.push(number);
                     }
-                    // A port says why it closes a subscriber.
+                    // An error is allowed on a closed connection, since a node says why it disconnects a subscriber.
                     _ if matches!(reply, Reply::Error(_)) && !world.is_connected(conn) => {}
                     _ => {
                         return Err(format!(
@@ -99,6 +99,12 @@ impl Clients {
                     (Some(number), Told::Failed | Told::Unknown) => _ = self.refused.insert(number),
                     (number, told) => return Err(format!("the PUBLISH of {number:?} was answered {told:?}")),
                 }
+            }
+            // A node that is cut off closes a publisher after refusing it, and drops its further commands.
+            if world.node_of(conn).is_some() && !world.is_connected(conn) {
+                let is_refused = self.refused.iter().any(|&number| self.messages[number].publisher == conn);
+                insist(is_refused, || format!("{conn:?} was closed without a refusal"))?;
+                self.refused.extend(unanswered.drain(..));
             }
         }
         Ok(())

@@ -27,7 +27,7 @@ pub(super) struct Counters {
 
 impl Counters {
     pub(super) fn act(&mut self, rng: &mut Rng, world: &mut World) {
-        self.clients.retain(|&conn| world.node_of(conn).is_some());
+        self.clients.retain(|&conn| world.is_connected(conn));
         let nodes = joined_nodes(world);
         let choice = rng.index(nodes.len());
         if self.clients.len() < nodes.len() {

@@ -17,8 +17,8 @@ use gtstore_server::args::{self, Program};
 use gtstore_server::console::say;
 use gtstore_sim::catches::name_of;
 use gtstore_sim::{
-    LeftOut, OPS, Settings, run_backups, run_channels, run_erasure, run_flushes, run_large, run_mirror,
-    run_rights, run_users, run_waiters, run_watches,
+    LeftOut, OPS, Settings, run_backups, run_caches, run_channels, run_erasure, run_flushes, run_large,
+    run_mirror, run_rights, run_users, run_waiters, run_watches,
 };
 use signal_hook::consts::SIGPIPE;
 use std::ops::Range;
@@ -103,7 +103,7 @@ fn main() -> ExitCode {
 }
 
 /// The options that each choose another kind of run.
-const MODES: [&str; 17] = [
+const MODES: [&str; 18] = [
     "crash",
     "redis",
     "flushes",
@@ -115,6 +115,7 @@ const MODES: [&str; 17] = [
     "channels",
     "large",
     "waiters",
+    "caches",
     "managers",
     "users",
     "rights",
@@ -146,6 +147,7 @@ fn run(matches: &Matches) -> Result<bool, String> {
         asked if has("channels") => scenarios::plain(&asked, "channels", run_channels),
         asked if has("large") => scenarios::plain(&asked, "large", run_large),
         asked if has("waiters") => scenarios::plain(&asked, "waiters", run_waiters),
+        asked if has("caches") => scenarios::plain(&asked, "caches", run_caches),
         asked if has("managers") => scenarios::managers(&asked),
         asked if has("users") => scenarios::plain(&asked, "users", run_users),
         asked if has("rights") => scenarios::plain(&asked, "rights", run_rights),
@@ -168,6 +170,11 @@ fn program() -> Program {
     );
     options.optflag("", "no-transactions", "give no run transactions");
     options.optflag("", "copies", "change N in mid-run; also with --redis, --backups, --watches or --erase");
+    options.optflag(
+        "",
+        "placement",
+        "gather and spread strong keyspaces in mid-run; also with those, or --copies",
+    );
     options.optflag("", "redis", "run Redis commands under faults, and check their replies");
     options.optflag(
         "",
@@ -184,6 +191,7 @@ fn program() -> Program {
         "waiters",
         "block Redis clients, and check how soon and in which order they are served",
     );
+    options.optflag("", "caches", "let Redis clients cache keys under faults, and look for stale values");
     options.optflag("", "large", "run deaths, rumours and wrong clocks where most peers have no link");
     options.optflag("", "erase", "erase keys under faults, and search the disks for them");
     options.optflag("", "upgrades", "take servers up a release and back under faults, and raise the level");
@@ -274,7 +282,8 @@ fn asked(matches: &Matches) -> Result<Asked, String> {
         (None, None) if matches.opt_present("scale") => (0..1, false),
         (None, None) | (Some(_), Some(_)) => return Err("give --seed S or --seeds A..B".to_owned()),
     };
-    let first = if matches.opt_present("copies") { gtstore_sim::RESIZING_SEEDS } else { 0 };
+    let offsets = [("copies", gtstore_sim::RESIZING_SEEDS), ("placement", gtstore_sim::PLACING_SEEDS)];
+    let first: u64 = offsets.into_iter().filter(|(flag, _)| matches.opt_present(flag)).map(|it| it.1).sum();
     let seeds = seeds.start.saturating_add(first)..seeds.end.saturating_add(first);
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = some("threads", cores as u64)?;

@@ -82,7 +82,8 @@ impl Shrinking<'_> {
             let from = end.saturating_sub(size);
             let places = self.report.sequence.iter().map(|entry| entry.0).enumerate();
             let but = places.filter(|(at, _)| !(from..end).contains(at)).map(|(_, place)| place).collect();
-            // The list replaces exclusions by kind, except for torn writes, which have no index.
+            // `but` lists the faults that remain, so excluding whole kinds is no longer needed. Torn writes are the
+            // exception, since they have no index by which to list them.
             let mut kinds = self.left_out.kinds.clone();
             kinds.retain(|&kind| kind == Fault::TornWrite);
             self.fails_with(LeftOut { kinds, but: Some(but) });

@@ -1,15 +1,16 @@
-//! Judges the replies to simulated Redis clients, without the code under test.
+//! Checks the replies that simulated Redis clients get, without using the code under test. The invariants are:
 //!
-//! - A list's element is at the position that its push returned, at most once, and nowhere if the push failed. It is
-//!   in all lists of its MULTI or in none.
+//! - A pushed element appears at most once in a list, at the position that its push returned. It is absent if the push
+//!   failed. A MULTI that pushes to several lists changes all of them or none.
 //! - A read of a list is a prefix of the final read, and has every element that was acknowledged before it.
-//! - Each token is on exactly one pile, also after a MULTI that takes one and is over a limit.
-//! - A pipeline takes effect in its order. Its reads see its earlier writes and no later one. Of the writes whose
-//!   outcome a crash or one error has left open, a prefix is applied.
-//! - KEYS has every key that was set, and none that was deleted or flushed. A flush drops no key that was set after its
-//!   reply, whatever that was.
-//! - EXEC fails if a watched key was set, although it is absent again.
-//! - Every reply is of the kind that its command has.
+//! - Clients move a fixed set of tokens between lists. Each token is always in exactly one list, even after a MULTI
+//!   that pops a token and then exceeds a size limit.
+//! - A pipeline takes effect in order. Its reads see its earlier writes and no later ones. If a crash or a single error
+//!   leaves the outcome of several writes unknown, a prefix of them is applied.
+//! - KEYS lists every key that was set, and none that was deleted or flushed. A flush never drops a key that was set
+//!   after the flush's reply, even if that reply was an error.
+//! - EXEC fails if a watched key was set, even if the key has been deleted again.
+//! - Every reply has the type that is expected for its command.
 
 use super::RedisReport;
 use super::streams::Streams;
@@ -36,8 +37,9 @@ pub(super) struct Checks {
     /// For each key that a pipeline has set: its client, when its SET ran, and the outcome. A pipeline's keys have
     /// rising numbers.
     links: BTreeMap<u64, (usize, Span, Told)>,
-    /// The pipelines, by client and time, whose connection may have ended while their session held back an error.
-    /// Commands after that error may have run, so the writes that are applied need not be a prefix.
+    /// The pipelines, by client and time, that lost their connection so late that a command may already have failed
+    /// with an error that the client never read. The commands behind a failed one still run, so the writes that are
+    /// applied need not be a prefix of the pipeline.
     pub(super) may_have_gaps: BTreeSet<(usize, Span)>,
     /// The keys that exist or may exist, by client and key.
     keys: BTreeMap<(usize, u64), Key>,

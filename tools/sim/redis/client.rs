@@ -46,6 +46,8 @@ pub(super) struct Pipeline {
     mishap: Option<Mishap>,
     /// When the mishap ends.
     resume_us: u64,
+    /// Whether a command has failed. A node that reaches no majority may then close the connection.
+    has_failed: bool,
 }
 
 enum Awaited {
@@ -60,7 +62,7 @@ enum Awaited {
     },
 }
 
-/// What a client does to its session.
+/// A way in which a client misbehaves while it sends a pipeline, to test the node's session.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Mishap {
     /// The bytes arrive in two parts, which are split anywhere.
@@ -126,7 +128,17 @@ impl Client {
             world.order(mishap_us, Outside::Client(node));
         }
         let resume_us = sent_us + mishap_us;
-        self.sent = Some(Pipeline { node, conn, sent_us, bytes, sent_bytes, awaited, mishap, resume_us });
+        self.sent = Some(Pipeline {
+            node,
+            conn,
+            sent_us,
+            bytes,
+            sent_bytes,
+            awaited,
+            mishap,
+            resume_us,
+            has_failed: false,
+        });
     }
 
     /// The connection for a pipeline that begins with `first`, and the database that it has selected so far. From now
@@ -179,11 +191,14 @@ impl Pipeline {
                 Some(Awaited::Outcome { .. }) | None => return Err(format!("{reply:?} answers nothing")),
             }
         }
-        // A port closes the connection after a read of several streams that may have consumed more than it returns.
-        let may_close = matches!(
-            ended.last(),
-            Some(Ended { op: Op::Stream(StreamOp::Consume { stream: None, .. }), .. })
-        );
+        self.has_failed |= ended.iter().any(|ended| matches!(ended.told, Told::Failed | Told::Unknown));
+        // A port also closes the connection after a read of several streams that may have consumed more than it
+        // returns.
+        let may_close = self.has_failed
+            || matches!(
+                ended.last(),
+                Some(Ended { op: Op::Stream(StreamOp::Consume { stream: None, .. }), .. })
+            );
         if world.node_of(self.conn).is_some() && !world.is_connected(self.conn) && !may_close {
             return Err("the node has closed the connection".to_owned());
         }

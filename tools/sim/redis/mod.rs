@@ -24,12 +24,14 @@ use super::swarm::{Setup, Tuning};
 use super::weather::{Fault, LeftOut, Weather};
 use super::workload::Outcomes;
 use super::world::{MANAGER, Outside, World};
+use crate::placement::is_placing;
 use checks::{Checks, Span};
 use client::{Client, Ended};
 use flushes::LateLink;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::limits::REDIS_RETRY_MS;
 use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::Placement;
 use streams::{STREAMS, StreamOp};
 use workload::{Op, Workload};
 
@@ -82,6 +84,9 @@ fn play(seed: u64, ops: usize, planted: Planted, keeps_journal: bool) -> (RedisR
     let mut run = Run::new(seed, planted);
     run.world.journal = keeps_journal.then(Vec::new);
     run.world.port_options.replaced_keys_min = REPLACED_KEYS_MIN.filter(|_| seed % 4 == 3);
+    if is_placing(seed) {
+        run.world.port_options.placement = Placement::Together;
+    }
     let nodes = run.form();
     run.demand(0, Op::Deal);
     (0..STREAMS).for_each(|stream| run.demand(0, Op::Stream(StreamOp::Create(stream))));
@@ -130,7 +135,10 @@ impl Run {
     /// including the spare.
     fn form(&mut self) -> usize {
         self.world.add("manager");
-        let first = usize::from(self.world.setup.n) + usize::from(self.rng.once_in(2));
+        // Placements differ only where there are more nodes than copies.
+        let is_placed = self.world.port_options.placement == Placement::Together;
+        let first =
+            usize::from(self.world.setup.n) + usize::from(self.rng.once_in(2)) + usize::from(is_placed);
         let nodes: Vec<ProcId> = (0..=first).map(|_| self.world.add_node()).collect();
         self.weather.spares.extend(nodes.last());
         (0..=first).for_each(|at| self.start(ProcId(at)));

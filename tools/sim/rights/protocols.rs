@@ -60,7 +60,7 @@ impl Protocol {
         };
         let terms = |key: Key| Terms { key: key.to_string().into(), ..Terms::default() };
         match (self, wish) {
-            // The login of a native client has gone with its Hello, and that of HTTP goes with each request.
+            // Nothing to send: a native client logs in with its Hello, and HTTP with each request.
             (Self::Native | Self::Http, Wish::LogIn(_)) => {}
             (Self::Native, Wish::Read(key)) => native(world, DataRequest::Get { terms: terms(key) }),
             (Self::Native, Wish::Write(key)) => {

@@ -62,7 +62,7 @@ impl Run {
     fn cut_manager_off(&mut self, rng: &mut Rng, members: &[NodeId]) {
         let heard = rng.index(members.len().div_ceil(2));
         let mut silent: Vec<ProcId> = members.iter().filter_map(|&node| self.world.proc_of(node)).collect();
-        // A planted bug may have ended members.
+        // `silent` can have fewer than `heard` nodes if a planted bug has made members exit.
         for _ in 0..heard.min(silent.len()) {
             silent.swap_remove(rng.index(silent.len()));
         }

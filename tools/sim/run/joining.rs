@@ -1,6 +1,6 @@
-//! Tests joins beside failures after the fault phase, in some seeds. A new node is unreachable, then it or its disk
-//! fails while it gets its sectors, and an owner is down before or after that. In other seeds a node returns with an
-//! empty disk. Keys must be [served](super::served) throughout.
+//! In some seeds, after the fault phase, tests joins that coincide with failures. A new node is first unreachable, and
+//! then it or its disk fails while it receives its sectors. An owner may be down meanwhile. In other seeds a node
+//! returns with an empty disk. Keys must be [served](super::served) throughout.
 
 use super::served::{NOTICE_US, Probe};
 use super::{HEAL_US, Run};
@@ -12,7 +12,8 @@ use gtstore_protocol::types::NodeId;
 
 /// One in this many seeds runs this phase.
 const ONE_IN: u64 = 4;
-/// The time by which a join or a succession has begun, or a stalled join is undone.
+/// The time limit for a join to begin, for an empty node to begin replacing a dead one, or for a stalled join to be
+/// undone.
 const JOIN_US: u64 = 10_000_000;
 /// How long a disk stalls. It outlasts the check that follows.
 const STALL_US: u64 = 3 * JOIN_US;
@@ -55,7 +56,7 @@ impl Run {
         self.check_served(Probe::Put, "a new node is unreachable");
 
         self.world.blocked.clear();
-        // A node beside an absent owner may get nothing yet.
+        // The result is ignored: while an owner is down, the new node may not be given sectors yet.
         self.comes_true(JOIN_US, |run| run.is_given_sectors(newcomer));
         let process = &mut self.world.procs[newcomer.0];
         match rng.below(4) {
@@ -76,8 +77,8 @@ impl Run {
         self.start(newcomer);
     }
 
-    /// A member loses its disk, and its machine returns. It must take its own place, but not while a write that needs
-    /// only one copy may be on that disk.
+    /// A member loses its disk, and its machine returns as a new, empty node. Checks that this node replaces the dead
+    /// member, but not while a keyspace has W = 1, since the lost disk may then have a write's only copy.
     fn return_empty(&mut self, rng: &mut Rng, owner: ProcId) {
         let Some(dead) = self.world.node_id(owner) else { return };
         self.world.lose_for_good(owner);

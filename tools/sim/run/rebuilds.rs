@@ -11,12 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) type Quarantines = BTreeMap<(ProcId, u64), BTreeSet<Shard>>;
 
 impl Run {
-    /// A rebuilt shard must cover every write that more than one owner acknowledged before the node's current
-    /// incarnation. Another owner still has such a write, and the rebuild compared with it.
+    /// Checks each shard whose rebuild has just ended. It must have every write that more than one owner acknowledged
+    /// before the node's current incarnation, since the rebuild has compared with another owner that still has such a
+    /// write.
     pub(super) fn audit_rebuilds(&mut self) {
         let mut now = Quarantines::new();
         for (proc, node) in self.world.nodes() {
-            // Check under the table that lifts the quarantine: under the next, the node may be a new, empty owner.
+            // A shard is checked as soon as its rebuild ends. Under a later table the node may have become its owner
+            // anew, and be empty for that reason.
             let places: BTreeSet<Shard> = node.engine().rebuilding().collect();
             if !places.is_empty() || self.quarantines.contains_key(&(proc, self.world.procs[proc.0].life)) {
                 now.insert((proc, self.world.procs[proc.0].life), places);

@@ -1,4 +1,4 @@
-//! What a run does if its number of copies changes.
+//! What a run does if its number of copies or its placements change.
 //!
 //! Even seeds go from 1 to 3, 5, 3 and 1 copies, without the faults that lose a disk's data. Odd seeds begin with 3,
 //! draw numbers from 2 to 5, and have all faults.
@@ -36,11 +36,14 @@ fn course_of(seed: u64) -> Vec<u8> {
 impl Run {
     pub(super) fn begin_course(&mut self) {
         let seed = self.settings.seed;
-        let Some((n, _)) = start_of(seed) else { return };
         self.world.begin_course(seed, &course_of(seed));
+        if !self.world.is_on_course() {
+            return;
+        }
         self.weather.add(Fault::Kill);
         self.strong.iter_mut().for_each(|strong| strong.stretch(self.world.now_us));
         self.transactions.iter_mut().for_each(|transactions| transactions.stretch(self.world.now_us));
+        let Some((n, _)) = start_of(seed) else { return };
         // This keyspace has R = W = 1, so its quorums stop overlapping as N grows. The checks must not assume an
         // overlap.
         self.spaces.iter_mut().filter(|space| space.name == LOOSE).for_each(|space| space.settings.n = 5);

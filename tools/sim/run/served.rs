@@ -10,9 +10,11 @@ use crate::strong::KEYSPACE;
 use crate::workload::put;
 use crate::world::MANAGER;
 use gtstore_engine::testing::Rng;
+use gtstore_node::Node;
 use gtstore_protocol::client::{Call, Item};
 use gtstore_protocol::ring::{MemberState, Slot, Table};
 use gtstore_protocol::types::{NodeId, Shard};
+use gtstore_protocol::wire::Shards;
 use std::collections::BTreeMap;
 
 /// One in this many seeds has a lull.
@@ -29,14 +31,14 @@ const AGAIN_US: u64 = 1_000_000;
 /// What a check asks of each key.
 #[derive(Clone, Copy)]
 pub(super) enum Probe {
-    /// A read, which leaves nothing for other checks to find.
+    /// A read. Unlike a put, it leaves no key behind that could disturb other checks.
     Get,
     Put,
 }
 
 impl Run {
-    /// Keeps the processes that are down, and the partitions, as the faults have left them. The network and the disks
-    /// work well again.
+    /// In some seeds, checks that keys with a majority can be read during a lull in the faults. In a lull, messages and
+    /// disks have no faults, but crashed processes stay down and partitions remain.
     pub(super) fn serve_in_lull(&mut self) {
         // A separate random stream, so that other seeds' runs are unchanged.
         let is_drawn = Rng::new(self.settings.seed.rotate_left(47)).once_in(LULL_ONE_IN);
@@ -47,7 +49,8 @@ impl Run {
         self.world.note(|| "a lull begins".to_owned());
         self.calm_down();
         self.is_lull = true;
-        // A manager that has just started needs as long again to undo a join.
+        // Wait twice the time for noticing a failure. A manager that has just started needs the second half to undo a
+        // join.
         self.pass(2 * NOTICE_US);
         self.check_served(Probe::Get, "the faults have a lull");
         self.is_lull = false;
@@ -65,7 +68,8 @@ impl Run {
         }
     }
 
-    /// Asks for keys that have such a majority, each at one of its nodes. Every call must succeed.
+    /// Checks that keys are served if a majority of their owners is up and connected. Each call goes to a node of that
+    /// majority, and must succeed.
     pub(super) fn check_served(&mut self, probe: Probe, when: &str) {
         let keyspaces = if self.strong.is_some() { vec!["", KEYSPACE] } else { vec![""] };
         let mut items = keyspaces.into_iter().flat_map(|keyspace| {
@@ -111,17 +115,18 @@ impl Run {
         why
     }
 
-    /// The processes of a majority of a key's slots that all reach each other, if there are such.
+    /// The processes of a majority of the key's replicas that can all reach each other; `None` if there is no such
+    /// majority.
     fn majority_of(&self, item: &Item) -> Option<Vec<ProcId>> {
         let table =
             self.world.nodes().filter_map(|(_, node)| node.table()).max_by_key(|table| table.epoch)?;
         let (id, keyspace) = table.keyspace(&item.keyspace)?;
-        // A resize needs two quorums, and a shard that has lost its majority is refused on purpose.
-        if table.is_resizing() || table.losses.get(&id).is_some_and(|loss| loss.is_refused) {
+        // A redistribution needs further owners, and a shard that has lost its majority is refused on purpose.
+        if table.is_redistributing() || table.losses.get(&id).is_some_and(|loss| loss.is_refused) {
             return None;
         }
         let shard = (id, table.sector_of(&item.key));
-        let slots = table.slots(shard.1, keyspace.settings.n);
+        let slots = table.slots(table.home_of(shard), keyspace.settings.n);
         let voters: Vec<_> = slots.iter().filter_map(|&slot| self.voters_of(table, shard, slot)).collect();
         let subsets = (0..1_usize << voters.len()).filter(|set| 2 * set.count_ones() as usize > slots.len());
         let procs_of = |set: usize| -> Vec<ProcId> {
@@ -130,12 +135,14 @@ impl Run {
         subsets.map(procs_of).find(|procs| procs.iter().all(|&one| self.reaches_all(one, procs)))
     }
 
-    /// The processes that a slot needs for its vote, if they can give it. A move to a joining node needs only the old
-    /// node while a manager is there to undo it. One that works and has lost writes is not undone.
+    /// The processes that must answer for one replica position (slot) to count toward a quorum; `None` if one of them
+    /// cannot. A moving slot needs both its nodes. If the new node is still joining, the old one is enough while a
+    /// manager can undo the join. That does not hold for a joining node that runs but has lost writes, whose join is
+    /// not undone.
     fn voters_of(&self, table: &Table, shard: Shard, slot: Slot) -> Option<Vec<ProcId>> {
         let voter = |node| {
             self.working(node).filter(|&proc| {
-                let node = self.world.node(proc).filter(|it| it.vouches_for(shard));
+                let node = self.world.node(proc).filter(|it| it.vouches_for(shard) && has_caught_up(it));
                 node.and_then(|it| it.table()).is_some_and(|own| own.epoch == table.epoch)
             })
         };
@@ -164,4 +171,12 @@ impl Run {
         let is_blocked = |pair| self.world.blocked.contains(&pair);
         others.iter().all(|&other| !is_blocked((one, other)) && !is_blocked((other, one)))
     }
+}
+
+/// Whether none of a node's copies is outdated. Until then its peers send a restored node no requests, even for the
+/// shards that it has already compared.
+fn has_caught_up(node: &Node) -> bool {
+    // A copy is withheld either because it is outdated or because it is quarantined.
+    let Shards { keyspaces, sectors } = node.self_report().condition.withheld;
+    sectors.iter().all(|&sector| keyspaces.iter().any(|&id| node.engine().is_quarantined((id, sector))))
 }

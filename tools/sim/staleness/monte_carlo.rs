@@ -86,8 +86,8 @@ fn sees_in_ours(with: &MonteCarlo, (r, w): (usize, usize), t_us: u64, rng: &mut 
     let begins = counted(acks, w) + t_us;
     let first = 1 + rng.index(N - 1);
     let others = [(reader + first) % N, (reader + N - first) % N];
-    // R - 1 replicas are asked immediately. A hedge counts only if it still replies first, so it can be modelled as
-    // always sent.
+    // The coordinator asks R - 1 other replicas at once, and the rest after `hedge_us` if it still lacks replies. The
+    // model always sends these hedged reads. That changes nothing, because only the first R - 1 replies count.
     let answers: [Answered; N - 1] = std::array::from_fn(|at| {
         let sent = if at + 1 < r { begins } else { begins + hedge_us };
         answer(model, sent, arrives[others[at]], rng)

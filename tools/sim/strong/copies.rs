@@ -16,7 +16,7 @@ pub(super) struct Copies<'a> {
     key: Option<Key>,
     shard: Shard,
     durability: Durability,
-    pub(super) slots: &'a [Slot],
+    pub(super) slots: Vec<Slot>,
 }
 
 impl<'a> Copies<'a> {
@@ -31,7 +31,14 @@ impl<'a> Copies<'a> {
         let keyspace = table.keyspaces.get(&shard.0).filter(|_| shard.0.is_strong());
         let (n, durability) =
             keyspace.map_or((0, Durability::Sync), |it| (it.settings.n, it.settings.durability));
-        Self { world, table, key: None, shard, durability, slots: table.slots(shard.1, n) }
+        Self {
+            world,
+            table,
+            key: None,
+            shard,
+            durability,
+            slots: table.slots_of(shard).iter().take(n.into()).copied().collect(),
+        }
     }
 
     /// Whether the keyspace has or ever had the durability `os`.
@@ -54,8 +61,11 @@ impl<'a> Copies<'a> {
 
     /// Whether a node's own table makes it the key's only owner, although the key has moved on.
     pub(super) fn is_claimed_by(&self, node: NodeId) -> bool {
-        let own = self.running(node).and_then(|node| node.table()).map(|table| table.slots(self.shard.1, 1));
-        self.slots.len() == 1 && own == Some(&[Slot::Settled(node)]) && own != Some(self.slots)
+        let own = self
+            .running(node)
+            .and_then(|node| node.table())
+            .and_then(|table| table.slots_of(self.shard).first().copied());
+        self.slots.len() == 1 && own == Some(Slot::Settled(node)) && own.as_ref() != self.slots.first()
     }
 
     /// Whether a node knows its copy to be lost; `None` if the node is down. A whole shard is searched for damage only
@@ -79,7 +89,7 @@ impl<'a> Copies<'a> {
     /// wrong clock. Their hashes are then equal, so no repair starts. The value must have expired by now, unless the
     /// key has only one owner.
     pub(super) fn are_all_emptied(&self) -> bool {
-        let is_sole = matches!(self.slots, [Slot::Settled(_)]);
+        let is_sole = matches!(self.slots[..], [Slot::Settled(_)]);
         let has_emptied = |node| {
             let Some((running, held)) = self.running(node).zip(self.held_by(node)) else { return false };
             let past = running.engine().long_past();

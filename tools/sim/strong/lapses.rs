@@ -85,7 +85,7 @@ pub(crate) struct Lapses {
     rotten: BTreeSet<NodeId>,
     /// Restored nodes that no peer has informed of their restore.
     unaware: BTreeSet<NodeId>,
-    /// For restored or cloned nodes: the process from whose directory the node goes on.
+    /// For each restored or cloned node: the process whose data directory the node now uses.
     admitted: BTreeMap<NodeId, ProcId>,
 }
 
@@ -206,7 +206,7 @@ impl Lapses {
         let is_claimed = self.unaware.iter().any(|&node| copies.is_claimed_by(node));
         // A move to a sole new owner may finish because of a progress report from before that owner's directory was
         // restored from a snapshot.
-        let is_gained = matches!(copies.slots, [Slot::Moving { new, .. }] if self.unaware.contains(new));
+        let is_gained = matches!(copies.slots[..], [Slot::Moving { new, .. }] if self.unaware.contains(&new));
         is_doubled || is_claimed || is_gained || copies.slots_of(&news.unnoticed) > 0
     }
 }

@@ -99,7 +99,7 @@ pub(super) enum Name {
 pub(crate) enum Told {
     /// The work is applied, or prepared under an id.
     Ran { prepared: Option<TransactionId>, succeeded: bool, ops: Vec<OpResult> },
-    /// The decision that stands; `None` if the transaction is not prepared.
+    /// The transaction's final decision, which may differ from the one asked for; `None` if it is not prepared.
     Decided(Option<Decision>),
     /// The prepared transactions, each with the number of the call that prepared it.
     Listed(Vec<(TransactionId, usize)>),

@@ -150,7 +150,8 @@ impl Workload {
             [source, target].map(|account| self.known.get(&(client, account)).copied().unwrap_or_default());
         let (all, some) = (read[0].amount, 1 + self.rng.index(OPENING_BALANCE as usize) as i64);
         let (amount, guard) = match self.rng.below(8) {
-            // An account that no call has read counts as missing, which the comparison of its version verifies.
+            // An account that this client has not read is assumed to be missing. If it exists, the transaction's
+            // comparison of its version fails, so the assumption is safe.
             choice if pair.is_some() => {
                 (if choice < 3 { all } else { some.min(all) }, Guard::Unchanged(read))
             }

@@ -16,11 +16,13 @@
 //! | `backup/` | backups and restores under faults, with seeds of their own |
 //! | `mirror/` | a mirror and its promotion under faults, with seeds of their own |
 //! | `waiters` | blocked Redis clients, with seeds of their own |
+//! | `caches` | Redis clients that cache what they read, with seeds of their own |
 //! | `watch/` | watches under faults, with seeds of their own |
 //! | `watcher` | the client of one watch, for `watch/` and `mirror/` |
 
 mod backup;
 mod bounds;
+mod caches;
 mod clocks;
 mod erasure;
 mod large;
@@ -33,6 +35,7 @@ mod watch;
 mod watcher;
 
 pub use backup::run_backups;
+pub use caches::run_caches;
 pub use erasure::run_erasure;
 pub use large::{LARGE_COUNT, run_large};
 pub use mirror::run_mirror;

@@ -163,7 +163,8 @@ pub(super) fn crowd(stage: &mut Stage) -> Result<(), String> {
     insist(unknown == 0, || format!("with syncs of {sync_ms} ms, {unknown} outcomes are unknown"))?;
     let total =
         stage.ask(0, command(HOT, Condition::Always, Action::Add(0))).ok().and_then(|answer| answer.effect());
-    // A transaction holds the key for up to four rounds, of which each waits for two syncs at most.
+    // The expected count follows from the worst case: a transaction holds the key for four Paxos rounds, and each round
+    // waits for two syncs.
     let (committed, expected) = (total.map_or(0, |effect| effect.number), 10_000 / (8 * sync_ms as i64));
     insist(committed >= expected, || format!("with syncs of {sync_ms} ms, only {committed} have committed"))?;
     let after = stage.load(2000, 50, mixed);

@@ -20,7 +20,7 @@ pub(super) fn pauses_in_turn(stage: &mut Stage) -> Result<(), String> {
         stage.load(pause_ms + 1000, GAP_MS, |number| short_lived(KEYSPACE, number));
     }
     let held = stage.keys_held(KEYSPACE);
-    // Few keys are held also if few were written.
+    // Check that most puts have succeeded. Otherwise a low count of keys would prove nothing.
     let later = first.end..stage.calls.len();
     stage.all_succeed(first, IN_TIME_MS, "before the pauses")?;
     let (done, _) = stage.count(later.clone());

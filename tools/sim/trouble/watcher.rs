@@ -46,7 +46,8 @@ impl WatchClient {
         }
     }
 
-    /// Reads the connection, and lets the watcher's deadline pass.
+    /// Passes the replies that have arrived to the watcher, and then gives it a tick, or tells it that its connection
+    /// is lost.
     pub(super) fn turn(&mut self, world: &mut World, rng: &mut Rng) {
         for received in self.conn.map(|conn| world.take_received(conn)).unwrap_or_default() {
             if let Received::Watch(request, reply) = received {

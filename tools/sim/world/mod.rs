@@ -38,7 +38,7 @@ use gtstore_node as node;
 use gtstore_node::Node;
 use gtstore_protocol::client;
 use gtstore_protocol::machine::Machine;
-use gtstore_protocol::ring::{Change, Durability, MemberState, Table};
+use gtstore_protocol::ring::{Change, Durability, MemberState, Slot, Table};
 use gtstore_protocol::types::{ConnId, NodeId, RequestId, Shard};
 use gtstore_protocol::wire::backup::BackupReply;
 use gtstore_protocol::wire::client::{ClientRequest, ClusterCommand, DATA_REQUEST};
@@ -208,6 +208,7 @@ pub(super) struct World {
     /// The event journal, if enabled.
     pub(super) journal: Option<Vec<String>>,
     pub(super) course: crate::resize::Course,
+    pub(super) placer: crate::placement::Placer,
 }
 
 impl World {
@@ -269,7 +270,9 @@ impl World {
     /// Whether a process runs one of the shard's owners.
     pub(super) fn owns(&self, proc: ProcId, table: &Table, shard: Shard) -> bool {
         let n = table.keyspaces.get(&shard.0).map_or(0, |keyspace| usize::from(keyspace.settings.n));
-        self.node_id(proc).is_some_and(|me| table.sector(shard.1).nodes(n).any(|owner| owner == me))
+        self.node_id(proc).is_some_and(|me| {
+            table.slots_of(shard).iter().take(n).flat_map(Slot::nodes).any(|owner| owner == me)
+        })
     }
 
     /// Fails if a process has ended by itself, or with `what` if the time is up.
@@ -343,7 +346,11 @@ impl World {
     pub(super) fn step(&mut self) -> Option<Outside> {
         self.follow_course();
         self.accept_losses();
-        let ((time_us, _), what) = self.queue.pop_first()?;
+        let Some(((time_us, _), what)) = self.queue.pop_first() else {
+            // In a lull every process may be down. Time must still pass, or the lull would never end.
+            self.now_us += 1000;
+            return None;
+        };
         self.now_us = self.now_us.max(time_us);
         if let Some(proc) = self.whose(&what) {
             let paused_until = self.procs[proc.0].paused_until;

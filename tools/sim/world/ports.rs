@@ -22,7 +22,7 @@ use gtstore_ports::gateway::{self, Compat, Gateway, Hosts, Origins};
 use gtstore_ports::redis::session::{self, ConnAction, Order, Sessions};
 use gtstore_ports::redis::{self, Usage, run};
 use gtstore_ports::service::{Context, Output, Question, Service};
-use gtstore_protocol::ring::Durability;
+use gtstore_protocol::ring::{Durability, Placement};
 use gtstore_protocol::transport::{NetEvent, Unsent};
 use gtstore_protocol::types::{ClientId, ConnId};
 use gtstore_protocol::wire::client::{ClientReply, DATA_REQUEST};
@@ -43,6 +43,8 @@ pub(crate) struct PortOptions {
     pub(crate) audit: Option<fn(Entry)>,
     /// The number of keys from which a flush replaces its keyspace, if it is not the usual one.
     pub(crate) replaced_keys_min: Option<u64>,
+    /// The placement of the Redis databases that the nodes create.
+    pub(crate) placement: Placement,
 }
 
 /// The ports of one incarnation of a node.
@@ -99,12 +101,18 @@ impl World {
             addr: BOUND.to_string(),
             durability: Durability::Sync,
             order: Order::All,
+            is_cluster: true,
+            sentinel: session::SentinelOptions::default(),
             pid: 1,
             run_id: rng.any_u128(),
         };
         let mut port = redis::Port::new(
             Sessions::new(sessions, process.now(self.now_us).mono),
-            run::Runner::new(run::Options { id: ClientId(rng.any_u128()), durability: Durability::Sync }),
+            run::Runner::new(run::Options {
+                id: ClientId(rng.any_u128()),
+                durability: Durability::Sync,
+                placement: options.placement,
+            }),
             Usage { cpu_us: || 0, resident_bytes: || 0 },
         );
         port.replaced_keys_min = options.replaced_keys_min.unwrap_or(port.replaced_keys_min);

@@ -125,8 +125,11 @@ impl World {
         // A slot is one of the sector's N replica positions. While a slot moves it has two nodes, and one of them will
         // soon drop its copy. So the other copy must be in another slot.
         let me = self.node_id(proc);
-        let slots = table.slots(place.1, keyspace.settings.n).iter();
-        let others = slots.filter(|slot| slot.nodes().all(|node| Some(node) != me));
+        let slots = table.slots_of(place);
+        let others = slots
+            .iter()
+            .take(keyspace.settings.n.into())
+            .filter(|slot| slot.nodes().all(|node| Some(node) != me));
         let owners: Vec<_> = others.flat_map(Slot::nodes).collect();
         let has_it = |id: ProcId| {
             let other = self.node_id(id).is_some_and(|node| owners.contains(&node));

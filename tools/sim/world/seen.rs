@@ -75,7 +75,7 @@ struct Loss {
 struct Reaped {
     at_us: u64,
     context: VersionVector,
-    /// The siblings left. If there are none, no value of the context may ever be read again.
+    /// The siblings that remain. If there are none, no write that `context` covers may ever be read again.
     left: Vec<Dot>,
 }
 
@@ -142,8 +142,8 @@ impl Seen {
         durability: Durability,
         spared: Option<NodeId>,
     ) -> BTreeSet<ProcId> {
-        // A restored node always counts: whenever another peer reveals the restore, it again drops data that other
-        // owners lack.
+        // A restored node counts even if it was restored before the write. Each further peer that reveals the restore
+        // makes it drop again the data that other owners lack.
         let is_lost = |loss: &&Loss| {
             (loss.at_us >= since_us || loss.is_put_back)
                 && match durability {
@@ -244,6 +244,7 @@ impl World {
             | PeerRequest::ConfirmChosen { .. }
             | PeerRequest::Read { .. }
             | PeerRequest::Probe { .. }
+            | PeerRequest::Busy { .. }
             | PeerRequest::AskAfter { .. }
             | PeerRequest::Post(_)
             | PeerRequest::AskRedisAddr

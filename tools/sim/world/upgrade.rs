@@ -165,7 +165,8 @@ impl World {
     pub(super) fn watch_level(&mut self) {
         let Some(Upgrade { phase, from, is_raised: false, .. }) = self.upgrade else { return };
         let Some(table) = self.table().filter(|table| table.level > from) else { return };
-        // The node that stays old is exempt if a clone or a new machine may have taken its place.
+        // Raising the level while one node is kept on the old release is a violation, unless a clone or a new machine
+        // may have taken that node's place.
         if let Phase::Trying { laggard, .. } = phase
             && !self.images.contains_key(&laggard)
             && !self.gone.contains_key(&laggard)

@@ -6,9 +6,10 @@ use crate::files::lifetime::Lifetime;
 use crate::limits::{SLICE_BYTES, SLICE_ELEMENTS_MAX};
 use bytes::Bytes;
 use gtstore_client::{Answer, Call, Command, Condition, Error, ErrorKind, Item, Store};
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::client::KeyResult;
-use gtstore_values::batch::{Head, decode_replies};
+use gtstore_values::batch::{EMPTY_KEY, Head, decode_replies};
 use gtstore_values::call::Call as RedisCall;
 use gtstore_values::limits::FIELD_EXPIRY_MS_MAX;
 use gtstore_values::reply::Reply;
@@ -46,7 +47,7 @@ pub(in crate::files) struct Scan {
 }
 
 /// The words of a command.
-pub(super) type Words = Vec<Bytes>;
+pub(in crate::files) type Words = Vec<Bytes>;
 
 fn words(name: &'static str, key: &[u8], rest: &[&dyn ToString]) -> Words {
     let rest = rest.iter().map(|word| word.to_string().into());
@@ -54,14 +55,14 @@ fn words(name: &'static str, key: &[u8], rest: &[&dyn ToString]) -> Words {
 }
 
 /// The call that runs commands on one key in one atomic step.
-pub(super) fn batch(store: &Store, key: &[u8], commands: impl IntoIterator<Item = Words>) -> Call {
+pub(in crate::files) fn batch(store: &Store, key: &[u8], commands: impl IntoIterator<Item = Words>) -> Call {
     // Only a wrong name or number of words fails to parse, and both are fixed in this file.
     let calls: Vec<_> = commands.into_iter().filter_map(|words| RedisCall::parse(words).ok()).collect();
-    let item = Item { ttl_ms: None, ..store.item(key, 0) };
+    let item = Item { ttl_ms: None, ..store.item(if key.is_empty() { EMPTY_KEY } else { key }, 0) };
     Command::new(Condition::Always, Head::default().run_all(&calls, 1)).call(item)
 }
 
-pub(super) fn replies(answer: Answer) -> Result<Vec<Reply>, Error> {
+pub(in crate::files) fn replies(answer: Answer) -> Result<Vec<Reply>, Error> {
     let Answer::Found { values, .. } = answer else { return Err(unexpected(None)) };
     match KeyResult::of_values(&values) {
         KeyResult::Redis(replies) => Ok(decode_replies(replies.encoded()).collect()),
@@ -86,13 +87,15 @@ pub(super) fn unexpected(reply: Option<&Reply>) -> Error {
 
 /// The commands that add these elements. A hash needs one for each run of fields with the same expiry, a stream one for
 /// each element, and any other collection just one.
-fn adds(key: &[u8], kind: Kind, elements: Vec<Element>) -> Vec<Words> {
+fn adds(key: &[u8], kind: Kind, elements: Vec<Element>, level: Level) -> Vec<Words> {
     let name = match kind {
         Kind::Hash => "HSET",
         Kind::List => "RPUSH",
         Kind::Set => "SADD",
         Kind::SortedSet => "ZADD",
-        Kind::Stream => return elements.iter().filter_map(|element| stream::restore(key, element)).collect(),
+        Kind::Stream => {
+            return elements.iter().filter_map(|element| stream::restore(key, element, level)).collect();
+        }
     };
     let rows = elements.chunk_by(|a, b| a.expiry == b.expiry).map(|row| (row[0].expiry, row.len()));
     let (rows, mut elements) = (Vec::from_iter(rows), elements.into_iter());
@@ -110,8 +113,14 @@ fn adds(key: &[u8], kind: Kind, elements: Vec<Element>) -> Vec<Words> {
     rows.into_iter().map(add).collect()
 }
 
-/// The call that stores a slice, which must have elements. The first slice of a collection replaces the key.
-pub(in crate::files) fn write(store: &Store, key: &[u8], slice: Slice, lifetime: Option<Lifetime>) -> Call {
+/// The commands that store a slice. The first slice of a collection replaces the key.
+pub(in crate::files) fn for_slice(
+    key: &[u8],
+    slice: Slice,
+    lifetime: Option<Lifetime>,
+    level: Level,
+) -> Vec<Words> {
+    let key = redis_key(key);
     let expire = match lifetime {
         // Sent with every slice. Otherwise a slice that arrives after the expiry would recreate part of the key.
         Some(Lifetime::Until(at)) => Some(words("PEXPIREAT", key, &[&at.0.min(EXPIRY_MS_MAX)])),
@@ -121,16 +130,36 @@ pub(in crate::files) fn write(store: &Store, key: &[u8], slice: Slice, lifetime:
     let delete = (slice.offset == 0).then(|| words("DEL", key, &[]));
     let create =
         (slice.offset == 0 && slice.kind == Kind::Stream).then(|| stream::create(key)).into_iter().flatten();
-    batch(
-        store,
-        key,
-        delete.into_iter().chain(create).chain(adds(key, slice.kind, slice.elements)).chain(expire),
-    )
+    delete
+        .into_iter()
+        .chain(create)
+        .chain(adds(key, slice.kind, slice.elements, level))
+        .chain(expire)
+        .collect()
 }
 
-/// Checks the answer to [`write()`].
+/// The command that stores a string. Unlike a put, it takes the empty key, and all sizes that Redis clients may write.
+pub(in crate::files) fn for_string(key: &[u8], value: Bytes, lifetime: Option<Lifetime>) -> Words {
+    let mut set = match lifetime {
+        Some(Lifetime::Until(at)) => words("SET", redis_key(key), &[&"PXAT", &at.0.clamp(1, EXPIRY_MS_MAX)]),
+        Some(Lifetime::For(ms)) => words("SET", redis_key(key), &[&"PX", &ms.clamp(1, EXPIRY_MS_MAX)]),
+        None => words("SET", redis_key(key), &[]),
+    };
+    set.insert(2, value);
+    set
+}
+
+/// The name that Redis clients have for a stored key. It differs only for the empty key.
+pub(in crate::files) fn redis_key(stored: &[u8]) -> &[u8] {
+    if stored == EMPTY_KEY { b"" } else { stored }
+}
+
+/// Checks the answer to a [`batch`] that writes.
 pub(in crate::files) fn written(answer: Answer) -> Result<(), Error> {
     let replies = replies(answer)?;
+    if replies.iter().any(stream::has_dropped_pending) {
+        return Err(Error::new(ErrorKind::Usage, stream::DROPPED_PENDING));
+    }
     let wrong = replies.iter().find(|reply| reply.fate().is_some());
     wrong.map_or(Ok(()), |reply| Err(unexpected(Some(reply))))
 }

@@ -1,7 +1,9 @@
 //! Redis' collections on their way between a file and the cluster. They travel in slices of bounded size, so that none
-//! is ever held whole. `commands` reads and writes them, with `stream` for streams.
+//! is ever held whole. `commands` reads and writes them, with `stream` for streams. `parts` converts them to and from
+//! Redis' own format.
 
 pub(super) mod commands;
+mod parts;
 pub(super) mod stream;
 
 use gtstore_protocol::text::counted;
@@ -49,13 +51,22 @@ impl Kind {
 
     /// The kind's name, as TYPE returns it and as files spell it.
     pub(super) fn name(self) -> &'static str {
-        StoredKind::name(match self {
+        self.stored().name()
+    }
+
+    /// The kind of collection that a key of this kind holds; `None` for a string.
+    pub(super) fn of(stored: StoredKind) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.stored() == stored)
+    }
+
+    pub(super) fn stored(self) -> StoredKind {
+        match self {
             Kind::Hash => StoredKind::Hash,
             Kind::List => StoredKind::List,
             Kind::Set => StoredKind::Set,
             Kind::SortedSet => StoredKind::SortedSet,
             Kind::Stream => StoredKind::Stream,
-        })
+        }
     }
 
     pub(super) fn named(name: &[u8]) -> Option<Self> {

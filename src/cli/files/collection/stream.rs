@@ -8,7 +8,7 @@
 //! "consumer", group, name                                       each of its consumers
 //! "pending", group, consumer, id, delivered at, deliveries      each of its pending entries
 //! ```
-//! No command restores when a consumer was seen, or a pending entry that the stream no longer has.
+//! No command restores when a consumer was seen. A pending entry that the stream no longer has needs level 11.
 
 use super::Element;
 use super::commands::{Words, batch, replies, unexpected};
@@ -16,12 +16,18 @@ use crate::limits::SLICE_ELEMENTS_MAX;
 use bytes::Bytes;
 use gtstore_client::{Error, Store};
 use gtstore_net::clock;
+use gtstore_protocol::ring::Level;
+use gtstore_values::rdb::StreamId;
 use gtstore_values::reply::Reply;
 use std::collections::VecDeque;
 
+/// Why a stream fails if [`has_dropped_pending`] holds for one of its commands.
+pub(in crate::files) const DROPPED_PENDING: &str = "a pending entry that its stream no longer has needs level 11: \
+    upgrade every server, run `gtstore cluster upgrade --finish`, and import it again";
+
 /// A stream that is being read. Entries and groups that are added after the first read are left out.
 pub(super) struct Reading {
-    last: (u64, u64),
+    last: StreamId,
     steps: VecDeque<Step>,
 }
 
@@ -61,7 +67,7 @@ impl Element {
 }
 
 /// The command that restores a stream's element; `None` if the element has none of the forms listed for this module.
-pub(in crate::files) fn restore(key: &[u8], element: &Element) -> Option<Words> {
+pub(in crate::files) fn restore(key: &[u8], element: &Element, level: Level) -> Option<Words> {
     Some(match element.words()[..] {
         [b"ids", last, added, deleted] => {
             command(&[b"XSETID", key, last, b"ENTRIESADDED", added, b"MAXDELETEDID", deleted])
@@ -70,25 +76,23 @@ pub(in crate::files) fn restore(key: &[u8], element: &Element) -> Option<Words> 
             command(&[b"XGROUP", b"CREATE", key, name, last, b"ENTRIESREAD", read])
         }
         [b"consumer", group, name] => command(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
-        [b"pending", group, consumer, id, ms, count] => command(&[
-            b"XCLAIM",
-            key,
-            group,
-            consumer,
-            b"0",
-            id,
-            b"TIME",
-            ms,
-            b"RETRYCOUNT",
-            count,
-            b"FORCE",
-            b"JUSTID",
-        ]),
-        ref words @ [id, _, _, ..] if words.len() % 2 == 1 && parse_id(id).is_some() => {
+        [b"pending", group, consumer, id, ms, count] => {
+            let mut claim = command(&[b"XCLAIM", key, group, consumer, b"0", id]);
+            claim.extend(command(&[b"TIME", ms, b"RETRYCOUNT", count, b"FORCE", b"JUSTID"]));
+            claim.extend((level >= Level::ELEVEN).then(|| Bytes::from("DANGLING")));
+            claim
+        }
+        ref words @ [id, _, _, ..] if words.len() % 2 == 1 && StreamId::parse(id).is_some() => {
             command(&[&[b"XADD", key], words].concat())
         }
         _ => return None,
     })
+}
+
+/// Whether this reply to a command of [`restore`] says that a pending entry was not restored. Of the commands that
+/// store a value, only XCLAIM replies with a list, and that is empty if it has claimed nothing.
+pub(in crate::files) fn has_dropped_pending(reply: &Reply) -> bool {
+    items(reply).is_some_and(<[Reply]>::is_empty)
 }
 
 /// The commands that make an empty stream under a free key.
@@ -101,7 +105,7 @@ pub(super) fn create(key: &[u8]) -> [Words; 2] {
 
 impl Reading {
     pub(super) fn new() -> Self {
-        Self { last: (0, 0), steps: [Step::Begin].into() }
+        Self { last: StreamId::default(), steps: [Step::Begin].into() }
     }
 
     /// The next elements; `None` after the last.
@@ -141,7 +145,7 @@ impl Reading {
         let [last, added, deleted] =
             fields(stream, ["last-generated-id", "entries-added", "max-deleted-entry-id"])?;
         let ids = Element::of_words(&[b"ids", &last[..], &added, &deleted]);
-        self.last = parse_id(&last)?;
+        self.last = StreamId::parse(&last)?;
         self.steps.extend([Step::Entries("0".into()), Step::Known(ids)]);
         for group in items(groups)? {
             let [name, last, read] = fields(group, ["name", "last-delivered-id", "entries-read"])?;
@@ -166,13 +170,13 @@ impl Reading {
                     let [id, fields] = items(entry)? else { return None };
                     let words: Vec<Bytes> =
                         [id].into_iter().chain(items(fields)?).map(word).collect::<Option<_>>()?;
-                    if parse_id(&words[0])? > self.last {
+                    if StreamId::parse(&words[0])? > self.last {
                         return Some(elements);
                     }
                     elements.push(Element::of_words(&words));
                 }
                 let last = &elements.last()?.name;
-                if parse_id(last)? < self.last {
+                if StreamId::parse(last)? < self.last {
                     self.steps.push_front(Step::Entries(last.clone().into()));
                 }
             }
@@ -214,11 +218,6 @@ fn is_gone(reply: &Reply) -> bool {
 
 fn command(words: &[&[u8]]) -> Words {
     words.iter().map(|word| Bytes::copy_from_slice(word)).collect()
-}
-
-fn parse_id(word: &[u8]) -> Option<(u64, u64)> {
-    let (ms, sequence) = str::from_utf8(word).ok()?.split_once('-')?;
-    ms.parse().ok().zip(sequence.parse().ok())
 }
 
 fn items(reply: &Reply) -> Option<&[Reply]> {

@@ -10,7 +10,7 @@
 use super::formula::is_formula;
 use super::input::{Input, check_length};
 use crate::files::record::refusal_at;
-use crate::limits::IMPORT_COLUMNS_MAX;
+use crate::limits::{IMPORT_COLUMNS_MAX, IMPORT_LINE_BYTES_MAX};
 use csv_core::{ReadFieldResult, ReaderBuilder, Terminator};
 use gtstore_protocol::text::{EXPIRY, quoted};
 use gtstore_protocol::types::WallMs;
@@ -87,7 +87,7 @@ impl Reader {
         let is_last = loop {
             let bytes = input.peek()?;
             let (result, used, made) = self.core.read_field(bytes, &mut self.scratch);
-            check_length(line, row_bytes + self.raw.len() + used)?;
+            check_length(line, row_bytes + self.raw.len() + used, IMPORT_LINE_BYTES_MAX)?;
             self.raw.extend_from_slice(&bytes[..used]);
             cell.extend_from_slice(&self.scratch[..made]);
             input.advance(used);

@@ -3,7 +3,7 @@
 use crate::files::record::refusal_at;
 use crate::limits::{IMPORT_GAP_BYTES_MAX, IMPORT_LINE_BYTES_MAX};
 use gtstore_protocol::limits::cli::SETTINGS_DEPTH_MAX;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read};
 
 /// Windows programs start a file with this mark. Joined files have it at the start of later lines too.
 pub(super) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
@@ -88,14 +88,14 @@ impl Input {
 
     /// Reads a line, without its end, into `text`. Returns its number, or `None` at the end of the input.
     pub(super) fn read_line(&mut self, text: &mut Vec<u8>) -> io::Result<Option<u64>> {
-        self.read_line_skipping(text, 0)
+        self.read_line_within(text, IMPORT_LINE_BYTES_MAX)
     }
 
-    /// Like [`read_line`](Self::read_line), but the line may be [cut](is_cut) by up to `skipped_max` bytes.
-    pub(super) fn read_line_skipping(
+    /// Like [`read_line`](Self::read_line), for a line of up to `bytes_max` bytes.
+    pub(super) fn read_line_within(
         &mut self,
         text: &mut Vec<u8>,
-        skipped_max: usize,
+        bytes_max: usize,
     ) -> io::Result<Option<u64>> {
         let (line, line_end) = (self.line, self.line_end);
         if self.peek()?.is_empty() {
@@ -103,11 +103,8 @@ impl Input {
         }
         text.clear();
         let has_end =
-            self.read_until(text, skipped_max, |bytes| bytes.iter().position(|&byte| byte == line_end))?;
+            self.read_until(text, bytes_max, |bytes| bytes.iter().position(|&byte| byte == line_end))?;
         self.advance(usize::from(has_end));
-        if is_cut(text) {
-            return Ok(Some(line));
-        }
         text.pop_if(|byte| *byte == b'\r');
         if text.starts_with(BYTE_ORDER_MARK) {
             text.drain(..BYTE_ORDER_MARK.len());
@@ -116,12 +113,11 @@ impl Input {
     }
 
     /// Appends input to `text` up to the offset that `end` finds in the bytes passed to it. Returns false if the input
-    /// ends first. A text that is too long is [cut](is_cut), and refused if it exceeds the limit by more than
-    /// `skipped_max` bytes.
+    /// ends first. A text of more than `bytes_max` bytes is refused.
     pub(super) fn read_until(
         &mut self,
         text: &mut Vec<u8>,
-        skipped_max: usize,
+        bytes_max: usize,
         mut end: impl FnMut(&[u8]) -> Option<usize>,
     ) -> io::Result<bool> {
         let (line, mut total) = (self.line, text.len());
@@ -133,11 +129,10 @@ impl Input {
             let found = end(bytes);
             let length = found.unwrap_or(bytes.len());
             total += length;
-            check_length(line, total.saturating_sub(skipped_max))?;
-            if is_cut(text) {
+            check_length(line, total, bytes_max)?;
+            text.extend_from_slice(&bytes[..length]);
+            if total > IMPORT_LINE_BYTES_MAX {
                 self.end_gap();
-            } else {
-                text.extend_from_slice(&bytes[..length]);
             }
             self.advance(length);
             if found.is_some() {
@@ -147,7 +142,7 @@ impl Input {
     }
 
     /// Consumes exactly `length` bytes, and passes them to `take` in pieces. Returns false if the input ends first.
-    pub(super) fn read_exact(&mut self, mut length: u64, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
+    pub(super) fn consume(&mut self, mut length: u64, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
         while length > 0 {
             let bytes = self.peek()?;
             let piece = bytes.len().min(usize::try_from(length).unwrap_or(usize::MAX));
@@ -167,19 +162,24 @@ impl Input {
     }
 }
 
-/// Whether a record exceeded the length limit, so that `text` may hold only its start.
-pub(super) fn is_cut(text: &[u8]) -> bool {
-    text.len() > IMPORT_LINE_BYTES_MAX
+/// For a snapshot. A value that is skipped may have any size, so nothing that is read this way counts as a gap.
+impl Read for Input {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = Read::read(&mut self.peek()?, buffer)?;
+        self.advance(length);
+        self.end_gap();
+        Ok(length)
+    }
 }
 
 /// Refuses the file for a record that is too long, since its end may never come.
-pub(super) fn check_length(line: u64, bytes: usize) -> io::Result<()> {
-    if bytes <= IMPORT_LINE_BYTES_MAX {
+pub(super) fn check_length(line: u64, bytes: usize, bytes_max: usize) -> io::Result<()> {
+    if bytes <= bytes_max {
         return Ok(());
     }
     Err(refusal_at(
         line,
-        format!("a record is longer than {IMPORT_LINE_BYTES_MAX} bytes, which no key and value need"),
+        format!("a record is longer than {bytes_max} bytes, the most that this format allows"),
     ))
 }
 

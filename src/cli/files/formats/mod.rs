@@ -22,6 +22,7 @@ mod yaml;
 
 use super::record::Sink;
 use crate::options::Syntax;
+use gtstore_values::rdb::Server;
 use input::Input;
 use std::io;
 
@@ -31,7 +32,7 @@ pub(super) enum Plan {
     Json(json::Json),
     Table(table::Table),
     RedisCommands,
-    RedisSnapshot(rdb::Server),
+    RedisSnapshot(Server),
     Settings(Syntax),
 }
 
@@ -42,7 +43,7 @@ impl Plan {
             Plan::Json(json) => json.read(input, sink),
             Plan::Table(table) => table.read(input, sink),
             Plan::RedisCommands => redis::read(input, sink),
-            Plan::RedisSnapshot(server) => rdb::read(*server, input, sink),
+            Plan::RedisSnapshot(_) => rdb::read(input, sink),
             Plan::Settings(syntax) => settings::read(*syntax, input, sink),
         }
     }

@@ -6,7 +6,7 @@
 use super::input::{Input, Sample, check_length};
 use crate::files::lifetime::{Lifetime, Unit};
 use crate::files::record::{Parsed, Record, Sink, refusal};
-use crate::limits::IMPORT_COLUMNS_MAX;
+use crate::limits::{IMPORT_COLUMNS_MAX, IMPORT_RECORD_BYTES_MAX};
 use gtstore_ports::redis::resp::inline;
 use gtstore_protocol::text::quoted;
 use gtstore_protocol::types::WallMs;
@@ -124,9 +124,9 @@ fn next_command(input: &mut Input) -> io::Result<Option<Vec<Vec<u8>>>> {
         let length = input.read_line(&mut text)?.and_then(|_| number(text.strip_prefix(b"$")?));
         let length = length.ok_or_else(|| broken(input))?;
         bytes = bytes.saturating_add(length);
-        check_length(line, bytes)?;
+        check_length(line, bytes, IMPORT_RECORD_BYTES_MAX)?;
         let mut word = Vec::new();
-        if !input.read_exact(length as u64 + 2, |piece| word.extend_from_slice(piece))?
+        if !input.consume(length as u64 + 2, |piece| word.extend_from_slice(piece))?
             || !word.ends_with(b"\r\n")
         {
             return Err(broken(input));

@@ -3,15 +3,16 @@
 use super::foreign;
 use crate::files::formats::input::Sample;
 use crate::files::formats::table::Table;
-use crate::files::formats::{Plan, json, layout, rdb, redis, settings, tsv};
+use crate::files::formats::{Plan, json, layout, redis, settings, tsv};
 use crate::files::record::refusal;
 use crate::options::{Choices, FileFormat};
+use gtstore_values::rdb::snapshot::server_of;
 use std::io;
 
 /// Decides how to read a Redis snapshot or RESP commands. Refuses other known binary formats, and returns `None` for
 /// anything else.
 pub(super) fn binary(head: &[u8], choices: &Choices) -> io::Result<Option<Plan>> {
-    if let Some(server) = rdb::server_of(head) {
+    if let Some(server) = server_of(head) {
         fitting(Plan::RedisSnapshot(server), choices).map(Some)
     } else if redis::is_protocol(head) {
         fitting(Plan::RedisCommands, choices).map(Some)
@@ -39,7 +40,7 @@ pub(super) fn text(sample: &Sample<'_>, hint: Option<FileFormat>, choices: &Choi
         Some(FileFormat::JsonLines | FileFormat::Json | FileFormat::JsonArray | FileFormat::JsonObject) => {
             Plan::Json(json::plan(sample, choices)?)
         }
-        Some(FileFormat::Redis) => Plan::RedisCommands,
+        Some(FileFormat::Redis | FileFormat::Valkey) => Plan::RedisCommands,
         Some(FileFormat::Settings(syntax)) => Plan::Settings(syntax),
     };
     fitting(plan, choices)

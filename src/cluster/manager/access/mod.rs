@@ -134,7 +134,7 @@ impl Manager {
                 store(&list.to_file())?;
             }
         } else if stored.is_none_or(|stored| stored.cluster_id != self.table.cluster_id) {
-            // The note that the cluster is open matters only to a later start, so a full disk must not stop this one.
+            // The list of an open cluster is stored only for later starts, so a full disk must not fail this start.
             store(&list.to_file()).unwrap_or_else(|error| log::warn!("{error}"));
         }
         setup.exposure.warn(list.mode);
@@ -147,8 +147,8 @@ impl Manager {
         self.access = Access::new(now, list, setup, &self.table, self.planted);
     }
 
-    /// Whether the nodes have had time to report a newer access list. In the mixed security mode, it may be that no
-    /// node has a certificate and receives lists, so no answer is required.
+    /// Whether the nodes have had time to report a newer access list. In the mixed security mode this needs no answer
+    /// from any node: only nodes with a certificate receive lists, and there may be none yet.
     pub(super) fn has_heard_of_lists(&self, now: Instant) -> bool {
         let (registry, mode) = (&self.access.registry, self.access_list().mode);
         mode == Mode::Open
@@ -203,7 +203,7 @@ impl Manager {
         self.carry_out_access(effects, out);
     }
 
-    /// Informs the registry of a new table, and of the nodes that the outputs from index `first` on admit.
+    /// Informs the registry of the members of a new table, and of each node that is sent `Joined` in `out[first..]`.
     pub(super) fn follow_members(&mut self, now: Instant, first: usize, out: &mut Vec<io::Output>) {
         let (access, table, mut effects) = (&mut self.access, &self.table, Vec::new());
         if std::mem::replace(&mut access.epoch, table.epoch) != table.epoch {

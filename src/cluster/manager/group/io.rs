@@ -15,7 +15,8 @@ pub enum Input {
     Linked { conn: ConnId, addr: Option<String> },
     /// A dial has failed, or a dialed connection has closed.
     Unreachable { addr: String, why: String },
-    /// A message from another manager. A relayed request about certificates comes with the state of `--tls`.
+    /// A message from another manager. If it relays a request about certificates, `issuer` describes this manager's own
+    /// TLS setup.
     Peer { conn: ConnId, message: GroupMessage, issuer: Option<Box<Issuer>> },
 }
 

@@ -132,7 +132,8 @@ impl GroupMember {
 fn read_record(storage: &mut impl Storage) -> Result<Option<Record>, String> {
     let unreadable = |error| format!("the file `decree`: {error}");
     let Some(bytes) = storage.read(FileName::Decree).map_err(unreadable)? else { return Ok(None) };
-    // Other managers will rely on this record, and a crash may have come between its rename and the directory's sync.
+    // A crash may have come after the file was renamed into place, but before the directory was synced. Sync it now,
+    // because other managers will rely on the promise and the vote in the file.
     storage.sync_directory().map_err(unreadable)?;
     Ok(Some(Record::from_file(&bytes)?))
 }

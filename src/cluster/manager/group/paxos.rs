@@ -56,7 +56,7 @@ enum Role {
 }
 
 impl Paxos {
-    /// Starts from the record on the disk.
+    /// Starts from the Paxos state that was read from the disk.
     pub(super) fn new(record: Record, start: u64, planted: Planted) -> Self {
         Self {
             planted,

@@ -42,7 +42,8 @@ pub(super) struct Lone {
 }
 
 impl GroupMember {
-    /// Takes one step toward the group at these addresses. Returns whether it has begun the change.
+    /// Tries to change the group to the managers at these addresses. Returns true if it has begun the change, and false
+    /// if the group has these addresses already, or is being changed to them.
     ///
     /// # Errors
     /// Why nothing was changed. The addresses are dialed meanwhile, so a repeat may succeed.
@@ -149,7 +150,8 @@ impl GroupMember {
         }
     }
 
-    /// The managers that answer at these addresses. A heartbeat from before `since` may be of one that is gone.
+    /// The managers that answer at these addresses. Only heartbeats after `since` count, because the sender of an
+    /// earlier one may have stopped.
     fn gather(&self, addrs: &[String], since: Instant) -> Result<Vec<Member>, Refusal> {
         let (links, mut group) = (&self.paxos.links, Vec::<Member>::new());
         for addr in addrs {
@@ -193,7 +195,8 @@ impl GroupMember {
         let busy =
             || Refusal::NotYet("the manager is storing another change, or waits for its nodes".to_owned());
         let acting = self.acting.as_mut().ok_or_else(busy)?;
-        // A manager that is alone may have an old directory, which only the nodes can reveal.
+        // A single manager may have been restored from an old backup. So it first gives the nodes time to report a
+        // newer table or access list.
         if self.paxos.group().len() <= 1 && (!acting.manager.is_at_rest(now) || self.disk.is_storing_list) {
             return Err(busy());
         }
@@ -275,8 +278,8 @@ impl GroupMember {
             |addr: &&String| self.paxos.links.at(addr).is_some_and(|heartbeat| heartbeat.id == record.id);
         let addr = group.iter().map(|member| &member.addr).chain(&self.sought).find(is_own);
         let own = Member { id: record.id, addr: addr.unwrap_or(&self.options.addr).clone() };
-        // Deriving the number from the clock also outranks an earlier start with --alone, of which this directory may
-        // know nothing.
+        // The new era is at least the wall clock's time in hours. That puts it above the era of any earlier start with
+        // `--alone`, even one that this directory knows nothing of.
         let number = (last.number.max(self.paxos.floor) / ERA + ALONE_ERAS)
             .max(now.wall.0 / HOUR_MS)
             .saturating_mul(ERA);

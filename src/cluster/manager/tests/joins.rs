@@ -158,7 +158,7 @@ fn an_operators_replacement_succeeds_before_during_and_after_the_automatic_one()
             let (mut bench, mut epoch) = (cluster(Planted::NONE), Epoch(0));
             let held = bench.copies(5);
             bench.die(5);
-            // A damaged copy keeps the manager from acting at first.
+            // The other nodes report a damaged copy, which at first keeps the manager from evicting node 5 by itself.
             bench.incomplete.extend((1..=4).map(|node| (node, (1, 0))));
             come_in_place_of(&mut bench, 5, 6);
             for step in 0..3 {

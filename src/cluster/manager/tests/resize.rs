@@ -53,7 +53,7 @@ fn no_change_begins_while_a_member_is_away() {
     bench.die(4);
     bench.pass(10_000);
     ask_for_three(&mut bench);
-    assert!(!bench.manager.table().is_resizing());
+    assert!(!bench.manager.table().is_redistributing());
 }
 
 #[test]
@@ -65,5 +65,5 @@ fn a_change_is_not_cancelled_while_its_new_copies_may_be_the_last_ones() {
     assert!(bench.ask(ClusterCommand::Cancel).unwrap_err().contains("node 1 is away"));
     bench.join(1);
     bench.command(ClusterCommand::Cancel);
-    assert!(!bench.manager.table().is_resizing());
+    assert!(!bench.manager.table().is_redistributing());
 }

@@ -2,7 +2,8 @@
 
 use super::bench::Bench;
 use super::*;
-use gtstore_protocol::ring::{Change, MemberState};
+use gtstore_protocol::ring::{Change, Durability, MemberState, Placement};
+use gtstore_protocol::types::SectorId;
 use gtstore_protocol::wire::manager::Capacity;
 
 const MIB: u64 = 1 << 20;
@@ -102,4 +103,27 @@ fn a_refusal_that_concerns_many_nodes_fits_into_a_reply() {
         obstacle.contains("more lack room") && obstacle.len() < gtstore_protocol::limits::TEXT_BYTES_MAX - 80,
         "{obstacle}"
     );
+}
+
+#[test]
+fn a_database_that_is_together_counts_whole_for_the_node_that_gets_its_home() {
+    let mut bench = Bench::new(4);
+    let (name, placement) = ("redis-0".to_owned(), Some(Placement::Together));
+    let message = NodeToManager::WantKeyspace { name, durability: Durability::Os, placement };
+    bench.tell(Input::Node { conn: ConnId(1), message });
+    bench.pass(1000);
+    let table = bench.manager.table();
+    let holders = Vec::from_iter(table.holders_of((table.keyspace("redis-0").unwrap().0, SectorId(0))));
+    let tell_room = |bench: &mut Bench, room_mib: u64| {
+        for node in 1..=4 {
+            let data_mib = bench.copies(node) as u64 + if holders.contains(&NodeId(node)) { 100 } else { 0 };
+            let space = Capacity { data_bytes: data_mib * MIB, room_bytes: room_mib * MIB };
+            bench.tell(Input::Node { conn: ConnId(node.into()), message: NodeToManager::Space(space) });
+        }
+    };
+    tell_room(&mut bench, 90);
+    let obstacle = bench.command(ClusterCommand::Stage(Change::Leave(holders[0]))).obstacle;
+    assert!(obstacle.contains("would get about 11") && obstacle.contains("room for 90.0 MiB"), "{obstacle}");
+    tell_room(&mut bench, 120);
+    assert_eq!(bench.apply().moves, 32);
 }

@@ -55,7 +55,8 @@ impl Ca {
         Self(manager)
     }
 
-    /// One that has invited one node.
+    /// A manager that has issued an invitation for one node. With `is_shared`, it is of the kind that several nodes may
+    /// use.
     fn new(is_shared: bool) -> Self {
         let terms = Terms { name: "n1".to_owned(), is_member: true, hosts: Vec::new(), valid_ms: DAY_MS };
         let (mut ca, digest, within_ms) = (Self::uninviting(Planted::NONE), invitation().digest(), DAY_MS);
@@ -74,7 +75,8 @@ impl Ca {
         self.administer(CertsRequest::InviteStanding { digest, terms, within_ms, count: 1 });
     }
 
-    /// One at which the node db1 has got a certificate from a standing invitation. Returns that holder too.
+    /// A manager at which the node db1 has got a certificate from a standing invitation. Also returns the id of that
+    /// certificate's holder.
     fn with_tenant(planted: Planted) -> (Self, Holder) {
         let mut ca = Self::uninviting(planted);
         ca.invite_standing();

@@ -1,8 +1,8 @@
 //! The stream from one other node to this one: it passes each item on once and in order, and collects the receipt.
 
-use super::filter::passes;
 use super::outbound::{ms_before, ms_since};
 use crate::base::{Base, Requester};
+use crate::filter::passes;
 use crate::io::Output;
 use gtstore_protocol::limits::channels::WINDOW_BYTES;
 use gtstore_protocol::mutant::Mutant;

@@ -5,6 +5,7 @@ use super::outbound::{Outbound, ms_before};
 use super::waits::{Queue, Wait, Waits};
 use crate::base::Base;
 use crate::limits::CHANNELS_WAIT_MS;
+use bytes::Bytes;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::local::ChannelEvent;
@@ -23,7 +24,8 @@ pub(super) struct Link {
     late: Option<Late>,
 }
 
-/// Subscriptions that were confirmed to their clients although the node had not acknowledged them.
+/// Subscriptions that were confirmed to their clients before the peer had acknowledged them. They may have missed
+/// messages that the peer published meanwhile.
 #[derive(Clone, Copy, Debug)]
 struct Late {
     /// When the first of these subscriptions was made. `confirmed` is when it was confirmed.
@@ -34,8 +36,9 @@ struct Late {
 }
 
 impl Link {
-    /// A new link. Messages that were published up to `withheld_at` count as withheld from the node. If this node has
-    /// subscriptions already, `filter_version` includes them, and they count as confirmed without the node.
+    /// A new link. Messages that were published up to `withheld_at` count as not sent to the peer. If this node has
+    /// subscriptions already, `filter_version` is the version of its subscription filter. They then count as `Late`,
+    /// since the peer has not acknowledged them.
     pub(super) fn new(withheld_at: Option<Instant>, filter_version: Option<u64>) -> Self {
         let late = filter_version.map(|version| Late { since: Instant(0), confirmed: Instant(0), version });
         Self { withheld_at, late, ..Self::default() }
@@ -43,8 +46,12 @@ impl Link {
 
     /// Whether an item is to be sent to the node. Until the node has reported its subscription filter, every item is.
     pub(super) fn wants(&self, item: &Item) -> bool {
-        let interest = self.inbound.as_ref().and_then(|inbound| inbound.interest.as_ref());
-        interest.is_none_or(|interest| is_for(&interest.filter, item))
+        self.filter().is_none_or(|filter| is_for(filter, item))
+    }
+
+    /// The node's subscription filter, once it has reported that.
+    pub(super) fn filter(&self) -> Option<&Bytes> {
+        Some(&self.inbound.as_ref()?.interest.as_ref()?.filter)
     }
 
     pub(super) fn on_receipt(&mut self, receipt: Receipt, waits: &mut Waits, base: &Base) {

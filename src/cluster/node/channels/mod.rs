@@ -7,20 +7,16 @@
 //! ```
 //! | file | owns |
 //! |---|---|
-//! | `filter` | which messages a node wants |
 //! | `outbound`, `inbound` | the two ends of a stream |
 //! | `link` | all that is kept for one node |
 //! | `notices` | keyspace notifications, and their setting |
 //! | `waits` | the port's orders that wait for nodes |
 
-mod filter;
 mod inbound;
 mod link;
 mod notices;
 mod outbound;
 mod waits;
-
-pub use filter::Bit;
 
 use super::base::{Base, Requester};
 use super::env::Env;
@@ -54,12 +50,24 @@ pub(super) struct Channels {
     /// Since when this node has subscribers, and is out of reach of a node that may publish.
     unreached_since: Option<Instant>,
     look_at: Option<Instant>,
+    /// Whether a script has published here, so that [`Base::listeners`] is kept up to date.
+    keeps_listeners: bool,
 }
 
 impl Channels {
     pub(super) fn new(life: Incarnation) -> Self {
         let (interest, links, epoch, waits, published_at, unreached_since, look_at) = Default::default();
-        Self { life, interest, links, epoch, waits, published_at, unreached_since, look_at }
+        Self {
+            life,
+            interest,
+            links,
+            epoch,
+            waits,
+            published_at,
+            unreached_since,
+            look_at,
+            keeps_listeners: false,
+        }
     }
 
     pub(super) fn on_orders(&mut self, orders: Vec<ChannelOrder>, env: &mut Env) {
@@ -154,6 +162,9 @@ impl Channels {
             link.give_up(now, is_heard, &mut self.waits);
             is_busy |= !link.outbound.is_idle(interest);
         }
+        if self.keeps_listeners {
+            self.note_listeners(&mut env.base);
+        }
         if !self.waits.events.is_empty() {
             env.base.out.push(Output::Channels(std::mem::take(&mut self.waits.events)));
         }
@@ -169,6 +180,24 @@ impl Channels {
 
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.look_at
+    }
+
+    /// Has the peers report their filters. One that has never had a subscriber does so only in answer to a post.
+    #[cold]
+    fn gather_listeners(&mut self, env: &mut Env) {
+        self.follow_table(env);
+        if !std::mem::replace(&mut self.keeps_listeners, true) {
+            self.tell(None, env);
+        }
+        self.flush(env);
+    }
+
+    fn note_listeners(&self, base: &mut Base) {
+        let peers = self.links.iter().filter(|(node, _)| **node != HERE).map(|(_, link)| link.filter());
+        let filters = peers.clone().flatten().chain([&self.interest.filter]);
+        base.listeners.filters.clear();
+        base.listeners.filters.extend(filters.filter(|filter| !filter.is_empty()).cloned());
+        base.listeners.complete_in = self.epoch.filter(|_| peers.clone().all(|filter| filter.is_some()));
     }
 
     /// Queues an item for the nodes that it may concern.
@@ -213,15 +242,16 @@ impl Channels {
         }
         let filter_version = (!self.interest.filter.is_empty()).then_some(self.interest.version);
         for node in env.peers.all().chain([HERE]) {
-            // A new member may have had subscribers before this node knew of it. It may also have published, by the
-            // filter of an earlier process of this node.
+            // Either side may have missed messages. A new member may have had subscribers before this node knew of it.
+            // It may also have left out messages for this node, going by a subscription filter from before this node's
+            // restart.
             self.links.entry(node).or_insert_with(|| Link::new(self.published_at, filter_version));
         }
     }
 
     /// Reports missed messages to the Redis port if this node has left or has long been out of reach of a node that may
-    /// publish, so that its subscribers move to another node. Peers send nothing to a node that has left. For one that
-    /// they cannot reach they have dropped their messages by now, and cannot say so.
+    /// publish, so that its subscribers move to another node. Peers send nothing to a node that has left. Peers that
+    /// cannot reach this node have dropped their messages for it by now, and cannot tell it so.
     ///
     /// This is wider than [`Isolation::CutOff`](crate::Isolation::CutOff), which needs most members to be out of reach.
     /// One broken link to a live peer loses messages, but is no reason to refuse commands.

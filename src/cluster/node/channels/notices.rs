@@ -35,11 +35,14 @@ impl Channels {
         self.interest.notify
     }
 
-    /// Publishes the events that this turn has committed.
+    /// Publishes the events that this turn has committed, and gathers the filters that its scripts have lacked.
     #[inline]
     pub(crate) fn end_turn(&mut self, env: &mut Env) {
         if !env.base.events.is_empty() {
             self.publish_events(env);
+        }
+        if env.base.listeners.is_missed.take() {
+            self.gather_listeners(env);
         }
     }
 

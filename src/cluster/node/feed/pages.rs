@@ -72,8 +72,9 @@ impl Pages {
         Bookmark { life, number: engine.next_name(), log: engine.durable_position() }
     }
 
-    /// Whether the log has all that the former process may have shown since a bookmark. An eventual read shows writes
-    /// that are not in the log yet, and a crash takes them back without a trace.
+    /// Whether a watch can resume from a bookmark that this node gave out before its restart. The log must have every
+    /// write that the watch may have seen. In an eventual keyspace that needs an orderly stop, because reads show
+    /// writes that are not in the log yet, and a crash loses those without a trace.
     fn goes_on_from(&self, at: Bookmark, poll: &Poll, env: &Env) -> bool {
         let is_whole = self.has_stopped_in_order || poll.keyspace.is_strong();
         is_whole && self.former.is_some_and(|former| former.life == at.life && at.log <= former.until)

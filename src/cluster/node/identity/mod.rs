@@ -337,9 +337,10 @@ impl Identity {
     /// The disk takes neither the identity nor a new file.
     pub fn doubt_unsynced(&mut self, storage: &mut impl Storage, boot_id: u64) -> io::Result<()> {
         self.boot_id = !boot_id;
-        // Stops at the first error. One damaged block also causes the doubt, and the other must stay intact.
-        // The kernel may drop a page that it could not write, but a file's name stays until the file system is
-        // unmounted. A new mount has another boot id.
+        // `overwrite` stops at its first error, so that one block stays intact. A damaged block also makes the next
+        // start doubt unsynced data. If the overwrite fails, create an empty marker file instead. The kernel may drop a
+        // page that it could not write, but it keeps a file's name until the file system is unmounted. A new mount
+        // changes the boot id, which causes the doubt too.
         self.overwrite(storage).or_else(|_| storage.append(FileName::SyncFailed, &[]))
     }
 
@@ -404,8 +405,9 @@ impl Identity {
         let lost_unsynced = before.as_ref().is_some_and(|old| !is_intact(old));
         let mut identity = match before {
             None => Self { disk_uuid: DiskUuid(chance), boot_id, ..Self::default() },
-            // If the process dies during recovery, the next start must come to the same verdict. The id of another
-            // boot must go in any case: the directory may return to that machine after writes on this one.
+            // If unsynced writes may be lost, store an id that matches no boot, so that the next start doubts them too
+            // if this one dies during recovery. The old boot id is never kept: the directory may return to that machine
+            // after writes on this one.
             Some(old) => {
                 let is_doubted = lost_unsynced || planted.is(Mutant::DoubtKilledStart);
                 let boot_id = if is_doubted { !boot_id } else { boot_id };

@@ -30,7 +30,8 @@ impl Callers {
     /// Records an introduction on a link that the peer has dialed. If there are too many links, it closes the oldest.
     pub fn note(&mut self, peer: NodeId, conn: ConnId, life: Incarnation, out: &mut Vec<Output>) {
         if self.0.len() >= MEMBERS_MAX && !self.0.contains_key(&peer) {
-            // A dialer can claim any id. Members have the lowest, since ids are given out in order.
+            // A dialer can claim any id, so the map is capped. Drop the highest id: real members have the lowest, since
+            // ids are given out in order.
             self.0.pop_last();
         }
         let links = &mut self.0.entry(peer).or_default().links;

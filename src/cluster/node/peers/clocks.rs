@@ -31,7 +31,8 @@ pub struct Clocks {
     own_ms: i64,
     /// When this node's wall clock last jumped. Replies to earlier requests are ignored.
     stepped_at: Instant,
-    /// What [`Self::trusted_ms`] gave when the wall clock last jumped.
+    /// The best known time minus the monotonic clock ([`Self::trusted_ms`]), from just before the wall clock last
+    /// jumped.
     before_step_ms: Option<i64>,
     /// Bounds on the median minus the monotonic clock; none while one wrong clock could decide it.
     median_ms: Option<(i64, i64)>,
@@ -132,8 +133,8 @@ impl Clocks {
         Some(ClusterTime { earliest: at(low.saturating_sub(1)), latest: at(high.saturating_add(2)) })
     }
 
-    /// What stands in for the cluster's time while that is unknown: this node's clock, without a jump ahead that the
-    /// other clocks have had no time to confirm, or that another node's clock contradicts.
+    /// The time to use while the cluster's time is unknown. It is this node's wall clock, except that a forward jump is
+    /// ignored until the other clocks have had time to reply, and while one of them contradicts it.
     pub fn own_time(&self, now: Now) -> WallMs {
         let before_ms = if self.has_stepped(now) {
             self.trusted_ms(now.mono)

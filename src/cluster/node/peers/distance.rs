@@ -22,7 +22,7 @@ impl Distance {
         self.latest_us = [took_us, self.latest_us[0], self.latest_us[1]];
     }
 
-    /// Goes by the latest round trip alone, because the one before may be minutes old.
+    /// Forgets all round trips but the latest, because the earlier ones may be minutes old.
     pub(super) fn forget_earlier(&mut self) {
         self.latest_us = [self.latest_us[0]; 3];
     }

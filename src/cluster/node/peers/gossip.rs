@@ -15,7 +15,8 @@ use gtstore_protocol::wire::peer::{Heartbeat, PeerRequest};
 use std::hash::Hasher;
 use twox_hash::XxHash3_64;
 
-/// For how many heartbeats one extra node is asked about a silent peer, before another is tried: four rounds.
+/// In a large cluster, one extra node is asked whether it hears a silent peer. Another is picked after this many
+/// heartbeats, which is time for four such questions.
 const WITNESS_BEATS: u32 = 8;
 
 impl Peers {
@@ -44,7 +45,8 @@ impl Peers {
         let mut newest = None;
         for &(node, heartbeat) in rumors {
             if self.note_heartbeat(node, heartbeat) {
-                // In a large cluster a heartbeat may have been under way since long before the silence.
+                // A new heartbeat counts as a sign that another node hears the peer, but only in a small cluster. In a
+                // large one, gossip is so slow that the heartbeat may date from long before the peer fell silent.
                 if !self.is_large {
                     self.peers.entry(node).and_modify(|peer| peer.liveness.told(Some(0)));
                 }
@@ -74,7 +76,8 @@ impl Peers {
     pub fn ask_after(&self, me: Actor, silent: NodeId, base: &mut Base) {
         let is_well = |&other: &NodeId| other != silent && self.is_well(other, Lane::Foreground);
         let mut others: Vec<NodeId> = self.neighbours().filter(is_well).collect();
-        // A witness may have to dial the peer first, so in a large cluster each round asks the same ones.
+        // A node that is asked may have to dial the silent peer before it can tell. So in a large cluster, the same
+        // nodes are asked each time.
         let first = draw(if self.is_large { 0 } else { self.beat }, me, silent, others.len());
         others.rotate_left(first);
         let further = others.split_off(PEERS_ASKED.min(others.len()));

@@ -140,7 +140,8 @@ impl Incarnations {
     }
 
     /// The latest of the incarnations that a peer names which is known here. For a restored directory it is the one in
-    /// which the snapshot was taken. The peer's own record can be older: the two may have met only after the snapshot.
+    /// which the snapshot was taken. That directory itself may remember only an earlier meeting with this node, since
+    /// the two may have met again only after the snapshot.
     pub fn latest_common(&self, node: NodeId, named: &[Lived]) -> Option<Incarnation> {
         let known = self.known.get(&node)?;
         named

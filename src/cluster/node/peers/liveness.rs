@@ -17,7 +17,8 @@
 //!
 //! A distant peer *rests* from any reply until the next message to it. That time is no silence.
 //!
-//! A stall of this node does not count as the peer's silence: see `Liveness::forgive`.
+//! A stall of this node does not count as the peer's silence: see `Liveness::forgive`. Nor does the time
+//! for which the peer is [busy](super::busy).
 
 use crate::limits::{
     AWAIT_LOOK_MS, FORWARD_LOOK_MS, PEER_ASK_AGAIN_MS, PEER_ASK_MS, PEER_SILENT_MS, UNRESPONSIVE_MS,
@@ -35,6 +36,8 @@ pub struct Liveness {
     probed: Instant,
     /// When the peer was first probed since its last reply.
     unanswered: Option<Instant>,
+    /// The peer's silence does not count before this time, because a long step keeps it busy.
+    excused_until: Instant,
     silence: Option<Silence>,
 }
 
@@ -72,6 +75,7 @@ impl Liveness {
             quiet_since: Some(now),
             probed: now,
             unanswered: None,
+            excused_until: Instant(0),
             silence: None,
         }
     }
@@ -91,6 +95,10 @@ impl Liveness {
     /// Counts the peer's silence again, from `since` on, if [`rest`](Self::rest) has stopped that.
     pub fn watch(&mut self, since: Instant) {
         self.quiet_since.get_or_insert(since.max(self.heard));
+    }
+
+    pub fn excuse(&mut self, until: Instant) {
+        self.excused_until = until;
     }
 
     pub fn is_resting(&self) -> bool {
@@ -137,7 +145,7 @@ impl Liveness {
     /// Returns the action that is due. A peer is probed after `idle_ms` without a reply.
     pub fn tick(&mut self, now: Instant, idle_ms: u64) -> Next {
         let Some(quiet_since) = self.quiet_since else { return Next::Nothing };
-        if self.silence.is_none() && now >= quiet_since.after_ms(PEER_SILENT_MS) {
+        if self.silence.is_none() && now >= self.silent_at(quiet_since) {
             self.lose(now);
         }
         let probe_at = self.probe_at(quiet_since, idle_ms);
@@ -164,19 +172,23 @@ impl Liveness {
 
     /// From when on the peer is unresponsive unless it replies; none if no probe is unanswered.
     pub fn unresponsive_at(&self, round_trip_ms: u64) -> Option<Instant> {
-        self.unanswered.map(|probed| probed.after_ms(UNRESPONSIVE_MS + round_trip_ms))
+        self.unanswered.map(|probed| probed.max(self.excused_until).after_ms(UNRESPONSIVE_MS + round_trip_ms))
     }
 
     /// When [`tick`](Self::tick) is next due.
     pub fn wake(&self, idle_ms: u64) -> Option<Instant> {
         let quiet_since = self.quiet_since?;
-        let due_at = self.probe_at(quiet_since, idle_ms).min(quiet_since.after_ms(PEER_SILENT_MS));
+        let due_at = self.probe_at(quiet_since, idle_ms).min(self.silent_at(quiet_since));
         Some(self.silence.map_or(due_at, |silence| silence.next_round))
     }
 
     fn note_probe(&mut self, now: Instant) {
         self.probed = now;
         self.unanswered.get_or_insert(now);
+    }
+
+    fn silent_at(&self, quiet_since: Instant) -> Instant {
+        quiet_since.max(self.excused_until).after_ms(PEER_SILENT_MS)
     }
 
     fn probe_at(&self, quiet_since: Instant, idle_ms: u64) -> Instant {

@@ -5,6 +5,7 @@
 //! | file | owns |
 //! |---|---|
 //! | [`liveness`] | the failure detector for one peer |
+//! | [`busy`] | the peers whose silence a long step explains |
 //! | [`neighbours`] | the peers to which links are kept |
 //! | [`distant`] | links to the others, on demand |
 //! | [`rumours`] | how those learn of a death |
@@ -19,6 +20,7 @@
 //! | [`waiting`] | whether a request goes on waiting for a peer, and how one that is cut off is reached |
 //! | [`full_fallbacks`] | peers without room for hints |
 
+mod busy;
 mod callers;
 mod clocks;
 mod distance;
@@ -74,6 +76,7 @@ pub struct Peers {
     /// When the last survey began. Distant peers that were last probed before this time are due for a probe.
     survey_at: Instant,
     tiers: Tiers,
+    notices: busy::Notices,
     pub incarnations: Incarnations,
     pub callers: Callers,
     pub hedges: Hedges,
@@ -217,6 +220,7 @@ impl Peers {
             was_large,
             was_serving,
             survey_at,
+            notices: busy::Notices::default(),
             tiers,
             incarnations,
             callers: Callers::default(),
@@ -328,8 +332,9 @@ impl Peers {
         Some(missed)
     }
 
-    /// Whether a process that names these incarnations is a second one with the id of a peer that still replies. One
-    /// that continues the peer's incarnation may be the peer after a restart; if it is not, the manager refuses it.
+    /// Whether a process that introduces itself with the incarnations `named` uses the id of a peer that still replies.
+    /// If `named` includes that peer's incarnation, the process may be the peer after a restart, so it is no rival
+    /// here. If it is a clone instead, the manager refuses it.
     pub fn is_rival(&self, node: NodeId, named: &[Lived]) -> bool {
         let first = self.peers.get(&node).filter(|peer| peer.is_well()).and_then(|peer| peer.life);
         first.is_some_and(|life| !goes_on(named, Lived { life, until: 0 }))
@@ -457,7 +462,8 @@ impl Peers {
             .is_some_and(|peer| peer.is_reachable() && peer.answers() && now >= peer.refuses_until)
     }
 
-    /// Passes over those peers that have sent no reply at all since a request to them. They do not count as down.
+    /// Makes routing avoid those of the `asked` peers that have sent no reply at all after `since`. They do not count
+    /// as down.
     pub fn pass_over_silent(&mut self, asked: impl Iterator<Item = NodeId>, since: Instant, now: Instant) {
         for node in asked {
             if !self.is_heard_since(node, since) {

@@ -5,7 +5,7 @@
 
 use crate::limits::{NEIGHBOURS_NEXT, NEIGHBOURS_PICKED};
 use gtstore_protocol::limits::members::MESH_MEMBERS_MAX;
-use gtstore_protocol::ring::{Level, Table};
+use gtstore_protocol::ring::{Level, Slot, Table};
 use gtstore_protocol::types::NodeId;
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
@@ -39,7 +39,14 @@ pub(super) fn ties(table: &Table, me: NodeId) -> BTreeMap<NodeId, Tie> {
     let tie_at = |at| if at < NEIGHBOURS_NEXT + NEIGHBOURS_PICKED { Tie::Neighbour } else { Tie::Distant };
     let mut ties: BTreeMap<_, _> = others.into_iter().zip((0..).map(tie_at)).collect();
     let owned = table.sectors.iter().filter(|sector| sector.nodes(usize::MAX).any(|node| node == me));
-    for node in owned.flat_map(|sector| sector.nodes(usize::MAX)) {
+    let mut co_owners: Vec<NodeId> = owned.flat_map(|sector| sector.nodes(usize::MAX)).collect();
+    for shard in table.homes.next.keys().flat_map(|&id| table.sector_ids().map(move |sector| (id, sector))) {
+        let owners: Vec<NodeId> = table.slots_of(shard).iter().flat_map(Slot::nodes).collect();
+        if owners.contains(&me) {
+            co_owners.extend(owners);
+        }
+    }
+    for node in co_owners {
         ties.entry(node).and_modify(|tie| *tie = Tie::CoOwner);
     }
     ties

@@ -34,7 +34,8 @@ impl Peers {
     pub fn hear_of_deaths(&mut self, mut nodes: Vec<NodeId>, hops: u8, base: &mut Base) {
         let now = base.now.mono;
         for &node in &nodes {
-            // As for a neighbour, the first probe goes out when half of the allowed silence has passed.
+            // Backdate the silence by `PROBE_MS`, so that the first probe goes out at once and has as long to be
+            // answered as a neighbour's.
             self.watch(node, Instant(now.0.saturating_sub(PROBE_MS * 1000)), base);
             if base.is_planted(Mutant::DownByRumour) {
                 self.peers.entry(node).and_modify(|peer| peer.liveness.condemn(now));

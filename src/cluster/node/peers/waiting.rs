@@ -71,8 +71,9 @@ impl Peers {
         self.peers.get(&node).and_then(|peer| self.relay_of(peer))
     }
 
-    /// The report of a peer that is well or can be reached through a relay. With `now`, a peer without a relay must
-    /// also be responsive. Without `now`, a suspected peer counts too, while its link is up.
+    /// What a peer last said of itself; `None` unless the peer can serve requests, directly or through a relay. With
+    /// `now`, a peer without a relay must be answering probes at that time. Without `now`, even a suspected peer counts
+    /// while its link is up.
     pub fn report_if_serving(&self, node: NodeId, now: Option<Instant>) -> Option<Report<'_>> {
         let peer = self.peers.get(&node)?;
         let is_undecided = peer.is_reachable() && peer.liveness.health() == Health::Suspected;

@@ -1,4 +1,5 @@
-//! Stores a table so that it tells what a power loss may take of the strong keyspaces (`docs/design/strong.md`).
+//! Stores tables in an order with the log that lets a restart tell which strong keyspaces may have lost writes to a
+//! power failure (`docs/design/strong.md`).
 //!
 //! If the stored table gives a strong keyspace the durability `sync`, each of its shards here has all its writes, or
 //! this node is a learner in it. `trust` relies on that at the next start.
@@ -13,8 +14,8 @@ use gtstore_protocol::ring::{Durability, Slot, Table};
 use gtstore_protocol::types::{KeyspaceId, NodeId, SectorId, Shard};
 
 impl Replica {
-    /// Stores the table that is about to be adopted. Only one that changes a durability waits for a sync of the log,
-    /// since that holds up the writes of `os` keyspaces too.
+    /// Stores the table that is about to be adopted. The log is synced first only if the table changes a keyspace's
+    /// durability, since that sync holds up the writes of `os` keyspaces too.
     pub fn store_table(&mut self, table: &Table, bytes: Bytes, base: &mut Base) -> Ticket {
         let is_change = match base.view.table() {
             Some(ours) => changes_durability(ours, table),
@@ -31,14 +32,16 @@ impl Replica {
         ticket
     }
 
-    /// Makes a node that has lost its table and its unsynced writes a learner in the keyspaces that have become `sync`.
-    /// Nothing tells whether it had synced them by then. Returns whether there are such shards.
+    /// If this node has lost both its table and its unsynced writes, makes it a non-voting learner in the keyspaces
+    /// that have changed to `sync`. It cannot tell whether it had synced their writes before the loss. Returns whether
+    /// any shard is affected.
     fn abstain_if_once_unsynced(&mut self, table: &Table, me: NodeId) -> bool {
         if !self.trust.has_lost(Durability::Os) || self.planted.is(Mutant::TrustLaterDurability) {
             return false;
         }
-        let is_shared = |&(id, sector): &Shard| {
-            let owners = || table.slots(sector, table.copies_of(id).stored()).iter().flat_map(Slot::nodes);
+        let is_shared = |&shard: &Shard| {
+            let slots = table.slots_of(shard);
+            let owners = || slots.iter().flat_map(Slot::nodes);
             owners().any(|node| node == me) && owners().any(|node| node != me && !table.is_lost(node))
         };
         let shards_of = |id| (0..=u16::MAX).take(table.sectors.len()).map(move |at| (id, SectorId(at)));

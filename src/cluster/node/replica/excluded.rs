@@ -88,8 +88,8 @@ impl Replica {
         }
     }
 
-    /// Drops the siblings of a key that may have been reaped. Called for a key that differs in a complete copy, whose
-    /// version is merged next.
+    /// Drops those siblings of a key that the other owners may have reaped while this node was away. Called when a
+    /// peer's complete copy has another version of the key, which is merged next.
     pub fn drop_reaped(&mut self, shard: Shard, key: &Key, view: &View) {
         let Some(held) = self.engine.outline(shard, key) else { return };
         let stale = self.stale_dots(&held, view.me());

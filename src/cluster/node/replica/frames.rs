@@ -285,3 +285,20 @@ fn read_chunk(name: &[u8], engine: &mut Engine, storage: &mut impl Storage) -> O
         Fetched::Absent | Fetched::Unreadable => None,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gtstore_protocol::types::Epoch;
+    use gtstore_protocol::wire::peer::FrameWriter;
+
+    #[test]
+    fn a_slot_that_is_both_free_and_used_breaks_an_invariant() {
+        let frame = FrameWriter::new(KeyspaceId::FIRST_STRONG, Epoch(1), 0).finish();
+        let mut frames = Frames::default();
+        frames.held.insert((frame.keyspace, frame.id()), Held::new(frame, 0, Instant(0)));
+        assert_eq!(frames.check_invariants(), Ok(()));
+        frames.free.push(0);
+        assert_eq!(frames.check_invariants().unwrap_err(), "the slots of frames are [0, 0]");
+    }
+}

@@ -16,7 +16,8 @@ use gtstore_protocol::limits::BUDGET_BYTES_AMPLE;
 use gtstore_protocol::memory::{Allowance, Budget, MemoryFigures, Pressure};
 use gtstore_protocol::text::human_bytes;
 
-/// The shares of the budget, in percent, from which a pressure holds. Either one is enough.
+/// The memory use at which a stage of pressure begins, in percent of the budget. Reaching either `used` or `resident`
+/// is enough.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Threshold {
     pub pressure: Pressure,
@@ -46,8 +47,9 @@ pub(super) struct Gauge {
     plateau: Plateau,
 }
 
-/// Resident memory that stays at the last stage. It may be in use, or free within the allocator, and only a try tells
-/// which. So after a pause, puts are taken for as long as the process does not grow.
+/// Tracks resident memory that stays at the highest stage of pressure. That memory may be in use, or free inside the
+/// allocator, and only new allocations show which. So puts are refused for a pause, and then accepted for as long as
+/// the process does not grow.
 #[derive(Clone, Copy, Debug, Default)]
 struct Plateau {
     /// The last reading of the pause.
@@ -61,7 +63,8 @@ impl Plateau {
     fn has_room(&mut self, now: Reading, growth_max: u64) -> bool {
         let has_grown = now.resident > self.start.resident + growth_max;
         if has_grown && now.keys <= self.start.keys {
-            // Another burst has taken the memory, or the keys that did not fit are deleted.
+            // The process has grown but its keys have not: a new burst took the memory, or keys were deleted. Begin a
+            // new pause.
             self.readings = 0;
         }
         if self.readings < PLATEAU_READINGS {
@@ -91,8 +94,8 @@ impl Gauge {
 
     /// Takes a reading, and logs if it changes what users see.
     pub(super) fn look(&mut self, now: Reading) {
-        // The change of resident memory that the counts do not explain is a change of uncounted memory. Counted memory
-        // that is freed and stays resident is not: the allocator will use it again.
+        // `uncounted` follows the changes of resident memory that the counted memory does not explain. Counted memory
+        // that is freed but stays resident is not added to it, because the allocator will use that again.
         let last = std::mem::replace(&mut self.last, now);
         let unexplained = |low: Reading, high: Reading| {
             high.resident
@@ -139,7 +142,8 @@ impl Gauge {
         by_use.min(by_resident.max(self.margin(CACHE_PERCENT_MIN)))
     }
 
-    /// What buffers may take. A large one may not fit into freed memory, so resident memory always counts here.
+    /// How much memory buffers may take. A large buffer may not fit into freed memory, so resident memory always counts
+    /// here.
     pub(super) fn allowance(&self) -> Allowance {
         let [_, short, scarce, _] = MEMORY_STAGES;
         let Reading { buffers, resident, .. } = self.last;
@@ -168,12 +172,12 @@ impl Gauge {
         self.last.keys + self.last.buffers + self.uncounted.min(self.margin(MEMORY_UNCOUNTED_PERCENT_MAX))
     }
 
-    /// The bytes in use that leave the margin of the other `100 - percent`.
+    /// The bytes at which `percent` of the budget counts as used: the usable budget less `margin(100 - percent)`.
     fn share(&self, percent: u64) -> u64 {
         self.usable() - self.margin(100 - percent)
     }
 
-    /// A percentage of the budget, in which memory beyond [`BUDGET_BYTES_AMPLE`] counts only in part.
+    /// The bytes of `percent` of the budget. Memory beyond [`BUDGET_BYTES_AMPLE`] counts only in part.
     fn margin(&self, percent: u64) -> u64 {
         let beyond = self.usable().saturating_sub(BUDGET_BYTES_AMPLE);
         (self.usable() - beyond + beyond / MEMORY_MARGIN_PART) / 100 * percent

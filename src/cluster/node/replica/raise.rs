@@ -62,7 +62,8 @@ impl Replica {
     }
 
     /// Notes the arrival of a hint that was read under `fence`. The hint will be delivered under this node's fence. If
-    /// that is later, the hint would pass the fence, so its shard must not be reaped in this round.
+    /// this node's fence is later, the hint's old data would be accepted as new, and could bring a reaped key back. So
+    /// its shard must not be reaped in this round.
     pub(super) fn note_hint(&mut self, shard: Shard, fence: Fence) {
         if fence < self.fences.adopted {
             self.joined.stray.insert(shard);
@@ -93,7 +94,8 @@ impl Replica {
         self.joined.asked_at = Some(base.now.mono);
         match step {
             FenceStep::Promise => FenceVerdict::Done,
-            // Adopting would hide that a round was missed.
+            // This node must first catch up with the round that it has missed. Adopting the new fence would hide that
+            // it missed one.
             FenceStep::Adopt if self.has_missed(enforced) => FenceVerdict::NotYet,
             FenceStep::Adopt => {
                 if self.fences.adopted < fence {

@@ -49,7 +49,8 @@ impl Replica {
         for group in questions.chunks(PREFETCHED_KEYS) {
             self.engine.prefetch(group.iter().map(|&(.., key)| (key, Prefetch::Outline)));
             for (&(place, digest, key), index) in group.iter().zip(&mut indexes) {
-                // The key's sector is not verified: in a wrong one nothing would be found.
+                // The sector that the peer names for the key is not checked against its hash. In a wrong sector the key
+                // is simply not found.
                 let is_same = base.view.check_owner(place, None).is_ok_and(|durability| {
                     let found = self.engine.find(key);
                     self.certain_digest(key, &found, durability, base.now.wall) == Some(digest)
@@ -150,7 +151,8 @@ impl Replica {
 
     fn find_hinted(&mut self, read: &PeerRead, loaded: &Loaded, base: &Base) -> Result<Lookup, Refusal> {
         if read.fence > self.fence() {
-            // The hints may have been read before the coordinator's fence, under which it would pass them on.
+            // The coordinator has a later reaping fence than this node. It would pass these hints on under that fence,
+            // although they may hold values from before it.
             return Err(Refusal::Overloaded);
         }
         base.view.check_place(read.place, Some(&read.key))?;

@@ -206,8 +206,9 @@ impl Replica {
         if self.space.is_full || adds_value && self.space.is_last { Err(Refusal::Full) } else { Ok(()) }
     }
 
-    /// Whether a frame would take memory for long. A change of a stored key takes none, so a pop gets its votes at
-    /// every stage. Neither do the short-lived internal keys of receipts and transactions.
+    /// Whether a Paxos proposal would add to the node's memory use for long. A change of an existing key does not,
+    /// except in a `memory` keyspace, so a list pop succeeds at any memory pressure. The short-lived internal keys for
+    /// retries and transactions do not count either.
     #[cold]
     pub(super) fn takes_memory(&self, frame: &Frame, durability: Durability) -> bool {
         let has_value = |entry: &Entry<'_>| entry.envelope.as_ref().is_some_and(|it| !it.is_tombstone());

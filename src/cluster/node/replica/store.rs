@@ -151,7 +151,8 @@ impl Replica {
         let mut except = Vec::new();
         for (&(place, root), at) in roots.iter().zip(0..) {
             base.view.check_owner(place, None)?;
-            // This copy may have values whose tombstones are reaped, and must not become the only one.
+            // Refuse if this copy is incomplete, or may still have values whose tombstones the others have reaped. The
+            // sender may drop its own copy after the reply.
             if self.is_incomplete(place.shard()) || self.has_missed(enforced) {
                 return Err(Refusal::Unreadable);
             }

@@ -234,7 +234,8 @@ impl Replica {
         let has_others = |&shard: &Shard| view.shared(shard).is_some_and(|shared| !shared.others.is_empty());
         let was_unsynced =
             |id| view.table().and_then(|table| table.revisions.get(&id)).is_some_and(|it| it.was_unsynced);
-        // A strong shard that has become `sync` lacks earlier writes only if it is a learner's: see `store_table`.
+        // If a strong keyspace has changed to `sync`, its earlier writes were synced before that table was stored. The
+        // exception is a shard in which this node is a learner: see `store_table`.
         let is_synced = |shard: Shard| shard.0.is_strong() && !self.engine.votes(shard).is_learner;
         let has_lost = |&shard: &Shard| {
             let id = shard.0;
@@ -270,7 +271,7 @@ impl Replica {
             Some(before) if before != inherited => Some(Lack::Any),
             Some(_) | None => Some(inherited),
         };
-        // The doubt must survive a restart, so the identity has to name another boot.
+        // The doubt must survive a restart. Storing a boot id that does not match makes the next start doubt its data.
         if self.identity.boot_id == base.options.boot_id || lacks_synced != self.identity.lacks_synced {
             (self.identity.boot_id, self.identity.lacks_synced) = (!base.options.boot_id, lacks_synced);
             self.store_identity(base);
@@ -345,9 +346,10 @@ impl Replica {
         self.engine.rebuilding().chain(doubted.iter().flatten().chain(outdated).chain(unreaped).copied())
     }
 
-    /// Whether the shards that are shared with a peer lack no synced write, as far as is known. Inherited doubts do
-    /// not count if all came from that peer, or all are about other shards: a restored peer would keep deleted keys.
-    /// A restored node's table may be too old to tell which shards are shared.
+    /// Whether the shards that are shared with a peer lack no synced write, as far as is known. A restored peer
+    /// replaces its copies only if that holds, and otherwise keeps deleted keys. So doubts that came with streamed
+    /// shards are ignored if they all came from that peer, or concern only shards that it does not share. The latter
+    /// does not apply on a restored node, whose table may be too old to tell which shards are shared.
     pub fn is_sound_for(&self, peer: NodeId, view: &View) -> bool {
         let trust = &self.trust;
         let spares_peer = |doubted: &BTreeSet<Shard>| !doubted.iter().any(|&shard| view.shares(shard, peer));

@@ -78,8 +78,9 @@ impl Voter {
         if durability == Durability::Sync { self.synced } else { self.written }
     }
 
-    /// Makes further votes wait for the disk request that stores a table with another durability. A vote that adds no
-    /// record would otherwise rest on one that is not synced, or on a stored table by which a power loss does no harm.
+    /// Makes further votes wait until a table that changes a keyspace's durability is on disk. Otherwise a vote that
+    /// logs nothing new could rely on an earlier unsynced write. Or a restart could find the old table, and misjudge
+    /// what a power failure has lost.
     pub fn await_table(&mut self, ticket: Ticket) {
         self.note(ticket, Durability::Sync);
     }
@@ -127,8 +128,9 @@ impl Replica {
     /// Votes on a leader's proposals, which are of one keyspace, and replies once the votes are durable.
     pub fn vote_all(&mut self, to: Requester, proposals: &[Proposal], base: &mut Base) {
         let votings: Vec<_> = proposals.iter().map(|proposal| self.vote(proposal, base)).collect();
-        // Refusals do not wait for the disk, or they would pile up behind a disk that hangs. `Promised` does wait: it
-        // may answer a repeated election, and must not overtake the first vote.
+        // `Vote::Refused` does not wait for the disk, or such replies would pile up behind a disk that hangs.
+        // `Vote::Promised`, which says that this term or a later one is already promised, does wait. It is also the
+        // reply to a repeated `Elect`, and must not overtake the agreement to the first one, which waits for the disk.
         let waits = |(proposal, voting): &(&Proposal, &Voting)| {
             !matches!(proposal.motion, Motion::Confirm | Motion::Release(_))
                 && voting.votes().any(|vote| !matches!(vote, Vote::Refused(_)))
@@ -159,7 +161,8 @@ impl Replica {
             Motion::Accept(frame) | Motion::Hold(frame) | Motion::Adopt(frame) | Motion::Learn(frame) => {
                 let adds_value = matches!(motion, Motion::Accept(_) | Motion::Hold(_))
                     && frame.entries().filter_map(|entry| entry.envelope).any(|it| !it.is_tombstone());
-                // A new leader serves nothing until the few frames of earlier terms are adopted and learned.
+                // Only new proposals are refused for lack of memory. Those that finish earlier terms' proposals are
+                // few, and a new leader serves nothing until they succeed.
                 let lacks_memory = self.pressure() == Pressure::Last
                     && matches!(motion, Motion::Accept(_) | Motion::Hold(_))
                     && self.takes_memory(frame, durability);
@@ -244,7 +247,7 @@ impl Replica {
         let (ballot, held) =
             (ballot_of(object), self.engine.outline(shard, key).as_ref().and_then(ballot_of));
         match ballot {
-            // An equal ballot may heal a damaged value.
+            // A copy with the same ballot as the stored one is merged too, since it may replace a damaged value.
             Some(ballot) if self.is_above_floor(shard, ballot) || held == Some(ballot) => {
                 self.promise(shard, ballot, durability);
                 self.voter.voted_in.insert(shard.0);

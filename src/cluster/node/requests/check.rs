@@ -108,13 +108,14 @@ impl Checked {
             (count, _) => Asked::Own(count),
         };
         let (quorum, sector) = (asked.quorum(keyspace, settings, env), table.sector_of(request.key));
-        let route = env.base.view.route(sector, quorum.copies);
+        let route = env.base.view.route((keyspace, sector), quorum.copies);
         let place = Place { keyspace, sector, conf_epoch: route.conf_epoch };
         if !matches!(asked, Asked::Own(_)) && env.refuses(place.shard()) {
             return Err(Rejection::MajorityLost);
         }
         let key_hash = HashedKey::new(place.shard(), request.key).hash;
-        // A restored copy may hold keys that were reaped since, and a fallback could not contradict it.
+        // Read without fallbacks if this node's copy was restored from a snapshot. It may hold keys that were deleted
+        // and reaped since, which only another owner can reveal.
         let trust = &env.replica.trust;
         let strict = request.strict
             || (trust.is_restored() && request.write.is_none() && trust.is_in_doubt(place.shard()));
@@ -231,12 +232,12 @@ impl Checked {
 
     /// The key's replica slots in the present table.
     pub(super) fn slots<'a>(&self, env: &'a Env) -> &'a [Slot] {
-        env.base.view.slots(self.place.sector, self.quorum.copies.stored())
+        env.base.view.slots(self.place.shard(), self.quorum.copies.stored())
     }
 
     /// The nodes that may coordinate the request.
     pub(super) fn holders(&self, env: &Env) -> impl Iterator<Item = NodeId> + Clone {
-        env.base.view.slots(self.place.sector, self.settings.n).iter().map(Slot::holder)
+        env.base.view.slots(self.place.shard(), self.settings.n).iter().map(Slot::holder)
     }
 
     /// An empty count of replies toward the quorum.
@@ -246,7 +247,7 @@ impl Checked {
 
     /// Whether this node has a complete copy of the shard by the table, and so may coordinate.
     pub(super) fn is_holder(&self, env: &Env) -> bool {
-        env.base.view.route(self.place.sector, self.quorum.copies).is_holder
+        env.base.view.route(self.place.shard(), self.quorum.copies).is_holder
     }
 
     /// Whether enough slots can reply. Unless the quorum is strict, fallbacks count for absent owners where
@@ -305,7 +306,8 @@ fn is_batch(request: &RequestRef<'_>) -> bool {
     request.is_command() && (is_address(request.key) || is_script_key(request.key))
 }
 
-/// Whether the request may be one that restores a page. The leader refuses any other action on a page's key.
+/// Whether the request may be one that restores a page of a large collection from a backup. The leader refuses any
+/// other action on a page's key.
 fn is_page(request: &RequestRef<'_>) -> bool {
     request.is_command()
         && request.keyspace.ends_with(RESTORING)
@@ -327,7 +329,7 @@ pub(super) fn check_key(key: &[u8], profile: Profile) -> Result<(), Rejection> {
 #[inline]
 fn check_sizes(request: &RequestRef<'_>, table: &Table) -> Result<(), Rejection> {
     let profile = table.profile;
-    // An address and a page's key may be longer than a profile's keys.
+    // The internal keys of Redis batches and of collections' pages may exceed the profile's limit on key length.
     check_key(request.key, profile)
         .or_else(|reason| if is_batch(request) || is_page(request) { Ok(()) } else { Err(reason) })?;
     let mut max = profile.value_bytes_max();

@@ -123,8 +123,8 @@ impl Drafts {
         let mut leader = None;
         if open.is_none() {
             checked.check_readable(env)?;
-            // While the number of copies changes, a count of the asked slots does not show whether they meet both
-            // quorums.
+            // While N changes, a read needs a quorum under both the old and the new N. A batch only counts replies,
+            // which cannot show that.
             if checked.quorum.copies.is_changing() {
                 return Ok(Added::Unfit);
             }
@@ -463,7 +463,7 @@ impl Confirm {
             .count()
     }
 
-    /// Whether another strong keyspace may have had the name when the gets arrived.
+    /// Whether a strong keyspace may have been renamed, changed or deleted since these gets looked up its name.
     fn has_lost_name(&self, env: &Env) -> bool {
         self.checked.is_strong() && env.base.view.is_revised_since(self.checked.place.keyspace, self.epoch)
     }

@@ -405,7 +405,7 @@ impl Requests {
         }
         // A batch of Redis commands is counted by its own keys instead.
         if !(checked.is_strong() && is_reserved(request.key)) {
-            env.traffic.heat.count(env.now(), checked.place.sector);
+            env.count_load(checked.place.shard());
         }
         Ok(())
     }
@@ -420,8 +420,8 @@ impl Requests {
         env: &mut Env,
     ) -> Result<Option<Box<Write>>, NotBegun> {
         if self.reads.has_key(checked) {
-            // The other owners must see the earlier read first. Otherwise that read would start again, and return this
-            // write.
+            // Send the earlier read of this key first. Otherwise the other owners would already have this write, so the
+            // read would start again and return a write that came after it.
             self.seal(env);
         }
         let name = WriteName::new(write.op, checked.key(request.key));
@@ -539,7 +539,8 @@ impl Requests {
     }
 }
 
-/// Refuses a request that this node's copy must have no part in.
+/// Checks that this node may coordinate a request. It may not if its copy is damaged or outdated, or if it would answer
+/// alone while the keyspace may have been renamed or deleted during its absence.
 #[inline]
 fn may_coordinate(checked: &Checked, env: &Env) -> Result<(), Rejection> {
     if env.replica.withholds(checked.place.shard()) {

@@ -71,7 +71,8 @@ impl ReplyTo {
         let (now, me, traffic) = (env.base.now, env.me(), &mut env.traffic);
         let (took_us, awaited) = (now.mono.micros_since(asked_at), traffic.awaited);
         if requester.conn == local::CONN {
-            // The Redis port notes its own commands.
+            // The Redis port samples its own commands. Only keep the longest wait of this millisecond, and its cause,
+            // for the port to report.
             if traffic.local_wait.0 != now.wall || traffic.local_wait.1 < took_us {
                 traffic.local_wait = (now.wall, took_us, awaited);
             }

@@ -38,7 +38,7 @@ fn earlier_subscribers_are_closed_only_if_the_new_member_has_withheld_a_message(
             _ => None,
         });
         let Post { life, interest, .. } = *post.unwrap();
-        // Until now node 4 has gone by the filter of node 1's last process.
+        // Until now node 4 has used the subscription filter that node 1 sent before its restart.
         let version = Some(interest.unwrap().version);
         let receipt = Receipt { life, done: 0, tallies: Vec::new(), version, withheld_ms_ago };
         stage.answer(4, NO_ROW, PeerReply::Cluster(ClusterReply::Posted(receipt)));

@@ -168,7 +168,7 @@ impl Cluster {
         Self::begin_with(shape, durability, options, |table| table.level = level)
     }
 
-    fn begin_with(
+    pub(super) fn begin_with(
         (nodes, n): (u32, u8),
         durability: Durability,
         options: Options,
@@ -394,7 +394,8 @@ impl Cluster {
         now.wall.0 = now.wall.0.saturating_add_signed(host.clock_error_ms);
         for input in [input, Input::TurnEnd { is_calm: true }] {
             host.node.handle(now, input, &mut out);
-            // Without repairs a node could never catch up, so it takes its place as the leader at once.
+            // A test that blocks anti-entropy would leave a restarted node behind for ever. So clear the flag, and let
+            // the node lead at once.
             host.node.env.is_behind &= repairs;
             host.node.check_invariants().unwrap();
         }

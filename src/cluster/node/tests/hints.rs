@@ -263,7 +263,8 @@ fn a_hint_that_has_grown_since_it_was_sent_is_sent_again_whole() {
     let table = as_fallback();
     let mut stage = Stage::with(&table);
     stage.lose(3);
-    // Two concurrent writes: forgetting the first alone would leave a context that covers it.
+    // The hint gains a concurrent write while its first write is being delivered. It must stay whole: removing only the
+    // first write would leave a context that still covers it.
     let first = Object::from_parts(VersionVector::default(), vec![written(1, 5)]);
     let both = Object::from_parts(VersionVector::default(), vec![written(1, 5), written(3, 5)]);
     assert_eq!(hint(&mut stage, place_in(&table), &first), [STORED]);

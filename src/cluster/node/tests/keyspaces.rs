@@ -75,7 +75,7 @@ impl Stage {
 #[test]
 fn data_hints_and_disk_space_are_given_up_also_by_a_node_that_was_away() {
     let before = with_carts(Durability::Sync);
-    // Without the deletion, no compaction would be due.
+    // The threshold for garbage is so high that only the keyspace's deletion can cause a compaction.
     let options = Options { garbage_bytes: 1 << 30, hint_bytes_max: 1 << 20, ..options("node1") };
     let mut stage = Stage::opened(SimDisk::default(), &before, options.clone());
     for peer in 2..=4 {

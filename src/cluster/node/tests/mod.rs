@@ -12,6 +12,7 @@ mod eventual;
 mod excluded;
 mod faults;
 mod hints;
+mod invariants;
 mod keyspaces;
 mod leaving;
 mod leftovers;
@@ -116,7 +117,8 @@ impl Stage {
         self.answer(peer, NO_ROW, introduced());
     }
 
-    /// Passes an input, and sends at once what it adds to a batch. Answers are decoded.
+    /// Passes an input to the node, and has it send its open batches at once. Batched answers are decoded into single
+    /// replies.
     fn tell(&mut self, input: Input) {
         let now = Now { mono: Instant(self.now_us), wall: WallMs(1_000) };
         self.node.handle(now, input, &mut self.out);
@@ -259,6 +261,7 @@ pub(super) fn options(addr: &str) -> Options {
         scrub_bytes_per_second: 0,
         classes: gtstore_values::events::Classes::default(),
         page_bytes: gtstore_values::limits::PAGE_BYTES,
+        step_bytes: gtstore_protocol::limits::STEP_BYTES_MAX,
         runs_scripts: true,
         script_clock: None,
         hint_bytes_max: 4096,

@@ -22,8 +22,8 @@ fn written(value: &'static str) -> (SimDisk, FileName, Vec<u8>) {
     (synced, file, write)
 }
 
-/// Kills a start after each of its disk operations. Returns the verdicts of the starts that follow on whether unsynced
-/// writes may be lost, without repeats.
+/// Simulates a kill of a starting node after each of its disk operations. Returns whether each following start suspects
+/// a loss of unsynced writes, with consecutive equal results merged.
 fn verdicts_after_kills(mut disk: SimDisk, planted: Planted) -> Vec<bool> {
     let open = |disk: &mut SimDisk| Node::open(disk, Options { planted, ..options("node1") }).unwrap();
     disk.record();

@@ -53,7 +53,8 @@ pub struct Traffic {
     pub sampler: Sampler,
     /// The kind of the input that is being handled, which is what the requests answered now have waited for.
     pub awaited: Awaited,
-    /// The last millisecond with a notable answer to the Redis port, its longest wait in microseconds, and its cause.
+    /// The slowest reply to the Redis port in the latest millisecond that had one worth sampling: that millisecond, the
+    /// wait in microseconds, and what the request waited for.
     pub local_wait: (WallMs, u64, Awaited),
     pub usage: Usage,
     pub pace: Pace,

@@ -150,8 +150,9 @@ impl Gauge {
         self.add_up();
     }
 
-    /// Computes `used`. While leaders change, some sectors are reported twice or not at all. The sum must then err on
-    /// the low side, because keys are evicted by it, and may crowd in one sector.
+    /// Computes `used`. While leaders change, some sectors are reported twice or not at all. The result must then err
+    /// on the low side, because too high a figure evicts keys. So if sectors are reported twice, only the largest
+    /// report counts. An average would not do, since the keys may crowd in one sector.
     fn add_up(&mut self) {
         let bytes = self.shares().map(|share| share.bytes);
         let sectors: u64 = self.shares().map(|share| u64::from(share.sectors)).sum();

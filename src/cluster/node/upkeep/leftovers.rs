@@ -56,8 +56,8 @@ impl Leftovers {
     pub fn on_disk(&mut self, env: &mut Env) {
         if env.replica.begin_incarnation() {
             env.base.out.push(Output::IdentityChanged);
-            // Announce the new incarnation. Otherwise peers would take a link that is dialed later for a second
-            // process's.
+            // Announce the new incarnation on the open links. Otherwise peers would first see it on a new link, and
+            // take this node for a second process with the same id.
             let linked: Vec<NodeId> = env.peers.linked().collect();
             linked.into_iter().for_each(|peer| env.introduce(peer));
             self.drop_all(env);
@@ -93,7 +93,7 @@ fn leftovers(env: &Env) -> impl Iterator<Item = Shard> {
 }
 
 fn is_droppable(shard: Shard, env: &Env) -> bool {
-    let Some(sector) = env.table().map(|table| table.sector(shard.1)) else { return false };
+    let Some(sector) = env.table().map(|table| table.home_sector(shard)) else { return false };
     // A node that is down learns the table before it serves again.
     let knows = |node| {
         env.peers.health(node) == Health::Down || env.peers.heartbeat(node).vitals.epoch >= sector.conf_epoch

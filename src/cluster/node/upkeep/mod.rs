@@ -107,7 +107,7 @@ impl Upkeep {
                  copies before they are served again",
                 outdated.len()
             );
-            // New owners must inherit the doubt.
+            // Restart the streams, so that their receivers are told that these copies may lack writes.
             self.transfers.start_over(env);
         }
         self.anti_entropy.start_over(&outdated, env);

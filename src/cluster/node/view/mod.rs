@@ -117,9 +117,10 @@ impl View {
         entry.map_or(Durability::Sync, |entry| entry.settings.durability)
     }
 
-    /// The first `n` replica slots of a sector.
-    pub fn slots(&self, sector: SectorId, n: u8) -> &[Slot] {
-        self.table().map(|table| table.slots(sector, n)).unwrap_or_default()
+    /// The first `n` replica slots of a shard.
+    #[inline]
+    pub fn slots(&self, shard: Shard, n: u8) -> &[Slot] {
+        self.adopted().map(|ours| ours.routes.slots(&ours.table, self.me, shard, n)).unwrap_or_default()
     }
 
     /// A keyspace's number of copies; 0 if it is unknown.
@@ -134,17 +135,23 @@ impl View {
         self.table().is_some_and(|table| table.next_n(keyspace).is_some())
     }
 
-    /// The route of a sector for a keyspace with these copies. An unknown sector has no owners.
+    /// Whether a keyspace's number of copies or placement is changing.
     #[inline]
-    pub fn route(&self, sector: SectorId, copies: Copies) -> Route {
+    pub fn redistributes(&self, keyspace: KeyspaceId) -> bool {
+        self.table().is_some_and(|table| table.redistributes(keyspace))
+    }
+
+    /// The route of a shard whose keyspace has these copies. An unknown sector has no owners.
+    #[inline]
+    pub fn route(&self, shard: Shard, copies: Copies) -> Route {
         self.adopted()
-            .and_then(|ours| ours.routes.route(&ours.table, self.me, sector, copies))
+            .and_then(|ours| ours.routes.route(&ours.table, self.me, shard, copies))
             .unwrap_or_default()
     }
 
     /// The route of a shard.
-    pub fn route_of(&self, (keyspace, sector): Shard) -> Route {
-        self.route(sector, self.copies_of(keyspace))
+    pub fn route_of(&self, shard: Shard) -> Route {
+        self.route(shard, self.copies_of(shard.0))
     }
 
     /// The shard of a register; none if its keyspace is unknown or not strong.
@@ -157,8 +164,12 @@ impl View {
     /// The owners that vote on a strong shard.
     pub fn majority(&self, shard: Shard) -> Majority {
         let copies = self.copies_of(shard.0);
+        let slots = match self.table().filter(|_| self.planted.is(Mutant::RelocateByOldOwners)) {
+            None => self.slots(shard, copies.stored()),
+            Some(table) => table.slots(table.home_of(shard), copies.stored()),
+        };
         Majority::joint(
-            self.slots(shard.1, copies.stored()),
+            slots,
             copies,
             |node| self.table().is_some_and(|table| table.is_lost(node)),
             self.planted,
@@ -195,9 +206,9 @@ impl View {
         self.table().and_then(|table| table.keyspaces.last_key_value()).is_some_and(|(id, _)| id.is_strong())
     }
 
-    /// Whether a slot of a shard's sector is moving, or its number of copies is changing.
-    pub fn is_moving(&self, (keyspace, sector): Shard) -> bool {
-        self.is_resizing(keyspace) || self.table().is_some_and(|table| table.sector(sector).is_moving())
+    /// Whether a slot of a shard's home is moving, or its number of copies or placement is changing.
+    pub fn is_moving(&self, shard: Shard) -> bool {
+        self.table().is_some_and(|table| table.redistributes(shard.0) || table.home_sector(shard).is_moving())
     }
 
     /// The nodes that stand in for absent owners of a sector, in order of preference.
@@ -207,23 +218,24 @@ impl View {
 
     /// A shard under its present configuration.
     pub fn place(&self, (keyspace, sector): Shard) -> Place {
-        let conf_epoch = self.table().map_or(Epoch(0), |table| table.sector(sector).conf_epoch);
+        let conf_epoch =
+            self.table().map_or(Epoch(0), |table| table.home_sector((keyspace, sector)).conf_epoch);
         Place { keyspace, sector, conf_epoch }
     }
 
     /// Whether a shard's owners are still those of `place`.
     pub fn is_current(&self, place: Place) -> bool {
-        self.table().is_some_and(|table| table.sector(place.sector).conf_epoch == place.conf_epoch)
+        self.table().is_some_and(|table| table.home_sector(place.shard()).conf_epoch == place.conf_epoch)
     }
 
     /// The replica slots of a shard; none if its keyspace or sector is unknown.
-    pub fn slots_of(&self, (keyspace, sector): Shard) -> &[Slot] {
-        self.slots(sector, self.copies_of(keyspace).stored())
+    pub fn slots_of(&self, shard: Shard) -> &[Slot] {
+        self.slots(shard, self.copies_of(shard.0).stored())
     }
 
     /// The nodes with a complete copy of a shard, by the table.
-    pub fn holders(&self, (keyspace, sector): Shard) -> impl ExactSizeIterator<Item = NodeId> {
-        self.slots(sector, self.copies_of(keyspace).now).iter().map(Slot::holder)
+    pub fn holders(&self, shard: Shard) -> impl ExactSizeIterator<Item = NodeId> {
+        self.slots(shard, self.copies_of(shard.0).now).iter().map(Slot::holder)
     }
 
     /// Whether a node owns a shard. Both nodes of a moving slot do.
@@ -238,9 +250,9 @@ impl View {
 
     /// Whether a shard is still being streamed to a node.
     pub fn is_arriving(&self, shard: Shard, node: NodeId) -> bool {
-        match self.is_resizing(shard.0) {
+        match self.redistributes(shard.0) {
             true => self.is_owner(node, shard) && self.holders(shard).all(|holder| holder != node),
-            false => self.table().is_some_and(|table| table.sector(shard.1).is_arriving(node)),
+            false => self.table().is_some_and(|table| table.home_sector(shard).is_arriving(node)),
         }
     }
 
@@ -343,7 +355,7 @@ impl View {
         };
         let settings = table.keyspaces.get(&place.keyspace).ok_or_else(unknown)?.settings;
         let next = table.next_n(place.keyspace).unwrap_or(settings.n);
-        let route = self.route(place.sector, Copies { now: settings.n, next });
+        let route = self.route(place.shard(), Copies { now: settings.n, next });
         if place.conf_epoch > route.conf_epoch {
             return Err(Refusal::Behind(table.epoch));
         }

@@ -22,16 +22,18 @@ pub struct Renames {
 
 impl Renames {
     /// Follows the change from the table `before` to `table`. `before` is `None` at a start, when the table's age is
-    /// unknown. A change of N moves no receipt or record, and does not count.
+    /// unknown. A change of N does not count, because a retry still finds the stored result of its first attempt.
     pub fn follow(&mut self, before: Option<&Table>, table: &Table, now: Instant) {
         // No client repeats a write for longer than this.
         for changes in [&mut self.names, &mut self.durabilities] {
             changes.retain(|_, seen| now < seen.after_ms(REQUEST_TTL_MS_MAX.into()));
         }
         let Some((&first, _)) = table.revisions.range(KeyspaceId::FIRST_STRONG..).next() else { return };
-        // Ids rise, so a keyspace with a lower id than `first` has had its name since before any name was given up.
+        // `first` is the lowest strong keyspace that was ever changed or deleted. Ids are given out in order, so a
+        // keyspace with a lower id is older, and cannot have taken over another's name.
         for (&id, keyspace) in table.keyspaces.range(first..) {
-            // A node that starts may have reported a deletion before, so it gives no new grace.
+            // Before its restart, this node may have told the manager that a deleted keyspace has no open transactions.
+            // So a start begins no new grace period for that keyspace's writes.
             let is_old = before.is_none() && keyspace.is_draining();
             let was = before.and_then(|before| before.keyspaces.get(&id));
             if !is_old && was.is_none_or(|was| was.name != keyspace.name) {

@@ -4,7 +4,7 @@
 use super::{Change, HEAD_BYTES, Head, Held, Order, Paging, Replies, Seen, Setting};
 use crate::pages::is_page_of;
 use bytes::Bytes;
-use gtstore_protocol::limits::{CARRIED_BYTES_MAX, KEY_BYTES_MAX};
+use gtstore_protocol::limits::{CARRIED_BYTES_MAX, KEY_BYTES_MAX, LARGE_COMMAND_BYTES_MAX};
 use gtstore_protocol::wire::client::{Action, Status};
 use gtstore_protocol::wire::codec::{Reader, Writer};
 use gtstore_protocol::wire::field::{Field, List, Max, Optional};
@@ -26,11 +26,11 @@ pub struct PageCopy {
     pub bytes: Option<Bytes>,
 }
 
-/// The reply to [`Head::fetch`].
+/// A key's state with some of its pages, as its leader sends them in reply to [`Head::fetch`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Fetched {
     pub seen: Seen,
-    /// A prefix of the requested pages, which has at least the first of them.
+    /// The first of the requested pages, as many as fit into the reply. There is always room for one.
     pub pages: Vec<PageCopy>,
 }
 
@@ -54,7 +54,7 @@ pub enum Claim {
 }
 
 structs! {
-    PageCopy { key: Max<KEY_BYTES_MAX>, bytes: Optional<Max<CARRIED_BYTES_MAX>> }
+    PageCopy { key: Max<KEY_BYTES_MAX>, bytes: Optional<Max<LARGE_COMMAND_BYTES_MAX>> }
     Fetched { seen, pages: PageCopies }
     Ticket { number }
 }

@@ -78,7 +78,7 @@ pub struct Held {
     pub version: u64,
 }
 
-/// The reply to [`Head::look`].
+/// A key's state as its leader has read it. It is the reply to [`Head::look`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Seen {
     /// The key's present version and expiry. A later batch can require that they are unchanged.
@@ -115,8 +115,8 @@ pub type Change = Option<Option<Stored>>;
 /// The operation that a batch requests.
 #[derive(Debug)]
 enum Order {
-    /// Runs the commands of one MULTI on one key. The number is the divisor for this key's share of the limits; see
-    /// [`sharers`].
+    /// Runs the commands of one MULTI on one key. A transaction's keys share its limits on work and reply size. With
+    /// the number N, which [`sharers`] computes, this key may use 1/N of each limit.
     All(u16),
     /// One conditional command. The batch is refused if the command fails, or if a string is given and the reply
     /// differs from it.

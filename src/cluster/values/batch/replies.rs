@@ -24,8 +24,8 @@ const MAP: u8 = 11;
 const PAIRS: u8 = 12;
 /// This tag and [`LOST`] are not followed by a number.
 const OK: u8 = 13;
-/// The tag that is kept for a retry in place of a write's reply that is too long, if the cluster cannot yet keep long
-/// replies in a separate register.
+/// The tag that is kept for a retry in place of a write's reply that is too long, even for a separate register, or
+/// because the cluster cannot yet use one.
 pub(crate) const LOST: u8 = 14;
 const KEYED: u8 = 15;
 const LINE: u8 = 20;
@@ -40,9 +40,9 @@ pub const REPLY_LOST: Reply = Fate::Unknown.fixed_error(
 
 /// The status replies of commands on keys. A status is stored as its index here, so the order must not change.
 const STATUSES: [&str; 8] = ["OK", "none", "string", "hash", "list", "set", "zset", "stream"];
-pub(crate) const TOO_LARGE: Reply =
-    Reply::fixed_error("ERR the replies for one key would exceed 8 MiB; ask for less at a time");
-const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX == 8 << 20);
+pub(crate) const TOO_LARGE: Reply = Reply::fixed_error(
+    "ERR the replies for one key would exceed the limit of a step; ask for less at a time",
+);
 
 /// The encoded replies to a batch.
 #[derive(Clone, Debug, Default)]

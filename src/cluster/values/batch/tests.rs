@@ -17,6 +17,7 @@ const RULES: Rules = Rules {
     value_bytes_max: VALUE_BYTES_MAX,
     redis_bytes_max: VALUE_BYTES_MAX,
     is_full: false,
+    step: crate::step::StepLimits::SHORT,
     has_reply_registers: false,
     planted: Planted::NONE,
 };

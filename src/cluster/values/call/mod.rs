@@ -2,6 +2,9 @@
 
 mod blocking;
 mod streams;
+mod unknown;
+
+pub use unknown::why_left_out;
 
 use super::batch::needs_room;
 use super::commands::{self, View, sort};
@@ -12,9 +15,7 @@ use super::table::{self, Class, Flags, Keys, Spec};
 use crate::limits::REDIS_CHANGED_BYTES_MAX;
 use bytes::Bytes;
 use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
-
-/// Bytes of a client's words that an error quotes, as in Redis.
-const QUOTED_BYTES_MAX: usize = 128;
+use gtstore_protocol::ring::Level;
 
 /// A known command with a valid number of arguments.
 #[derive(Clone, Debug)]
@@ -51,19 +52,29 @@ impl Call {
     /// The error of [`parse`](Self::parse), with the command's name if that is known.
     pub fn parse_or_name(args: Vec<Bytes>) -> Result<Self, (Reply, Option<&'static str>)> {
         let name = args.first().map_or(&[][..], |name| name);
-        let mut spec =
-            table::find(name).ok_or_else(|| (unknown(name, args.get(1..).unwrap_or_default()), None))?;
+        let mut spec = table::find(name)
+            .ok_or_else(|| (unknown::command(name, args.get(1..).unwrap_or_default()), None))?;
         if let Some(word) = args.get(1).filter(|_| !spec.subcommands.is_empty()) {
-            spec = spec.subcommand(word).ok_or_else(|| {
-                let (word, name) = (quote(word, QUOTED_BYTES_MAX), spec.name.to_uppercase());
-                (Reply::error(format!("ERR unknown subcommand '{word}'. Try {name} HELP.")), None)
-            })?;
+            spec = spec.subcommand(word).ok_or_else(|| (unknown::subcommand(spec.name, word), None))?;
         }
         let words = usize::from(spec.arity.unsigned_abs());
         match args.len() == words || (spec.arity < 0 && args.len() > words) {
             true => Ok(Self { spec, args }),
             false => Err((Reply::wrong_arity(spec.name), Some(spec.name))),
         }
+    }
+
+    /// Checks that a cluster at this level may run the command.
+    ///
+    /// # Errors
+    /// A reply that says how to raise the level.
+    pub fn check_level(&self, level: Level) -> Result<(), Reply> {
+        if !self.spec.flags.has(Flags::LEVEL_ELEVEN) {
+            return Ok(());
+        }
+        level
+            .permit(Level::ELEVEN, &self.spec.name.to_uppercase())
+            .map_err(|why| Reply::error(format!("ERR {why}")))
     }
 
     /// The keys that the command names, in order and with repetitions. A malformed command may name none.
@@ -141,28 +152,34 @@ impl Call {
             return handler(view, &self.args).unwrap_or_else(|error| error);
         }
         let writes = self.writes();
-        if needs_room(self) {
+        if needs_room(self) && !view.is_draining {
             view.needs_room = true;
             if view.is_full() {
                 return view.note_over_limit(commands::KEYSPACE_FULL);
             }
         }
-        if writes && view.changed_bytes() > REDIS_CHANGED_BYTES_MAX.max(view.value_bytes_max()) {
-            return view.note_over_limit(Reply::fixed_error(
-                "ERR the transaction has written too much; split it into several",
-            ));
+        let limits = view.limits();
+        if writes && view.changed_bytes() > limits.bytes(REDIS_CHANGED_BYTES_MAX.max(view.value_bytes_max()))
+        {
+            return view.note_over_limit(commands::TOO_MUCH_WRITTEN);
         }
-        let page_steps = |view: &View<'_>| view.page_cache().map_or(0, PageCache::steps);
-        let before = page_steps(view);
-        view.page_cache().into_iter().for_each(PageCache::begin_command);
+        let page_cache = view.page_cache();
+        let of_pages = || page_cache.map_or((0, 0), |cache| (cache.steps(), cache.touched_bytes()));
+        let ((page_steps, touched_bytes), steps) = (of_pages(), view.work().steps());
+        page_cache.into_iter().for_each(PageCache::begin_command);
         let noting = view.journal().filter(|_| writes).map(|journal| (Before::of(self, view), journal));
         let (Ok(reply) | Err(reply)) = view.work().reserve(0).and_then(|()| handler(view, &self.args));
         noting.into_iter().for_each(|(keys, journal)| keys.note(&reply, view, journal));
-        view.work().charge(page_steps(view).saturating_sub(before));
-        let weight = reply.weight();
-        view.work().charge(weight);
-        let reply =
-            if !writes && weight > REDIS_REPLY_BYTES_MAX { commands::reply_too_large() } else { reply };
+        let (weight, after) = (reply.weight(), of_pages());
+        view.work().charge(after.0.saturating_sub(page_steps) + weight);
+        if after.1 > touched_bytes {
+            view.work().earn(view.work().steps() - steps);
+        }
+        let reply = if !writes && weight > limits.bytes(REDIS_REPLY_BYTES_MAX) {
+            commands::reply_too_large()
+        } else {
+            reply
+        };
         let is_limit = |reply: &Reply| {
             commands::is_over_budget(reply)
                 || [commands::ELEMENT_TOO_LARGE, commands::reply_too_large(), commands::glob::too_long()]
@@ -175,20 +192,6 @@ impl Call {
         self.spec.flags.has(Flags::WRITE)
             && (self.spec.keys != Keys::SourceAndStore || sort::target(&self.args).is_some())
     }
-}
-
-fn unknown(name: &[u8], args: &[Bytes]) -> Reply {
-    let mut quoted = String::new();
-    for arg in args {
-        let Some(room @ 1..) = QUOTED_BYTES_MAX.checked_sub(quoted.len()) else { break };
-        quoted += &format!("'{}' ", quote(arg, room));
-    }
-    let name = quote(name, QUOTED_BYTES_MAX);
-    Reply::error(format!("ERR unknown command '{name}', with args beginning with: {quoted}"))
-}
-
-fn quote(word: &[u8], bytes_max: usize) -> String {
-    String::from_utf8_lossy(word.get(..bytes_max).unwrap_or(word)).into_owned()
 }
 
 #[cfg(test)]

@@ -31,8 +31,9 @@ impl Call {
         (args.len() == self.args.len()).then_some(Self { spec: self.spec, args })
     }
 
-    /// For an XREADGROUP: a read-only command that answers the XREADGROUP's error, or [`Reply::NilArray`] if it would
-    /// only note that the consumer was seen. So a waiting consumer causes no writes.
+    /// For an XREADGROUP: a read-only command that checks whether it is worth running, so that a waiting consumer
+    /// causes no writes. It answers the XREADGROUP's error, or [`Reply::NilArray`] if the XREADGROUP would only update
+    /// the time at which the consumer was last seen.
     #[must_use]
     pub fn probe(&self) -> Option<Self> {
         let request = self.stream_request()?;

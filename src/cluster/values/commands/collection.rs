@@ -9,7 +9,7 @@ use super::work::{
 };
 use crate::kind::Kind;
 use crate::limits::REBUILT_BYTES;
-use crate::pages::{Fault, Paged};
+use crate::pages::{Fault, Paged, copy_pages};
 use crate::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
@@ -221,7 +221,8 @@ impl<'a> View<'a> {
                 if paged.bytes_of(count) > least.max(paged.bytes_of(kept)) && paged.bytes_of(kept) <= most {
                     let entries = paged.read(&gaps(&ranges, paged.len())).map_err(Reply::from);
                     match entries.and_then(|entries| self.put_in_pages(key, kind, &entries)) {
-                        // The sizes are averages, and the entries that stay may be far larger.
+                        // The estimate uses average sizes, so the remaining entries may be too large to copy. Then fall
+                        // back to removing entries from the old pages.
                         Err(error) if is_over_budget(&error) => {}
                         rebuilt => return rebuilt,
                     }
@@ -273,9 +274,40 @@ impl<'a> View<'a> {
         })
     }
 
-    /// A key's value in a form that another key or node can take. Pages belong to their key, so a large collection is
-    /// copied into one value.
-    pub(crate) fn portable(&mut self, key: &[u8]) -> Result<Option<Item>, Reply> {
+    /// Replaces a key by a collection without an expiry, and answers its length. The entries must be distinct, unless
+    /// they are the elements of a list.
+    pub(super) fn store(&mut self, key: &Bytes, kind: Kind, added: Vec<Bytes>) -> Result<Reply, Reply> {
+        let (mut entries, count) = (Entries::new(), added.len());
+        let bytes = entries.bytes().saturating_add_signed(entries::cost(&added));
+        if bytes > self.flat_bytes_max() && self.page_cache_for(key).is_some() {
+            self.put_in_pages(key, kind, &added)?;
+            self.expire(key, None);
+            return Ok(Reply::count(count));
+        }
+        self.check_flat(bytes)?;
+        self.work().charge(count * SORTED_ENTRY);
+        match kind {
+            Kind::List => added.into_iter().for_each(|element| entries.insert(entries.len(), element)),
+            Kind::Hash | Kind::Set | Kind::SortedSet | Kind::String | Kind::Stream => {
+                entries.insert_sorted(added);
+            }
+        }
+        self.put(key, Item::collection(kind, entries, None));
+        Ok(Reply::count(count))
+    }
+
+    /// The value of `source` in a form that `target` can take. Pages belong to their key, so they are copied.
+    pub(super) fn copy_for(&mut self, source: &[u8], target: &[u8]) -> Result<Option<Item>, Reply> {
+        let Some(item) = self.item(source) else { return Ok(None) };
+        let Some((head, page_cache)) = item.head().zip(self.page_cache_for(target)) else {
+            return self.portable(source);
+        };
+        let head = self.change_pages(|| copy_pages(page_cache, (source, target), item.kind, head))?;
+        Ok(Some(Item::encoded(item.kind, head, item.expiry_ms)))
+    }
+
+    /// A key's value for a key that cannot have pages. A large collection is copied into one value.
+    fn portable(&mut self, key: &[u8]) -> Result<Option<Item>, Reply> {
         let Some(item) = self.item(key).cloned() else { return Ok(None) };
         if let Some(head) = self.stream_head(key) {
             return Ok(Some(Item::encoded(Kind::Stream, self.flat_stream(key, head)?, item.expiry_ms)));

@@ -233,7 +233,7 @@ impl Entries {
         self.places.is_empty()
     }
 
-    /// The length of [`Entries::encode`].
+    /// The number of bytes that [`Entries::encode`] would return.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

@@ -115,15 +115,30 @@ impl<'a> View<'a> {
 
     /// The key's hash, if it [is expiring](View::is_expiring).
     pub(super) fn expiring(&self, key: &[u8], kind: Kind) -> Result<Option<Expiring<'a>>, Reply> {
+        self.expiring_at(key, kind, self.now_ms())
+    }
+
+    /// The earliest expiry after `after_ms` among the stored fields of a key's hash.
+    pub(super) fn next_field_expiry_ms(&self, key: &[u8], after_ms: u64) -> Result<Option<u64>, Reply> {
+        Ok(match self.expiring_at(key, Kind::Hash, after_ms)? {
+            None => None,
+            Some(Expiring::Flat(entries)) => {
+                (0..entries.len()).filter_map(|at| time_of(Kind::Hash.split(entries.get(at)).1)).min()
+            }
+            Some(Expiring::Paged(mut hash)) => hash.next_expiry_ms()?,
+        })
+    }
+
+    /// Like [`expiring`](Self::expiring), with the fields that are alive at the time `now_ms`.
+    fn expiring_at(&self, key: &[u8], kind: Kind, now_ms: u64) -> Result<Option<Expiring<'a>>, Reply> {
         let item = if kind == Kind::Hash { self.item(key) } else { None };
         let Some(value) = item.and_then(Item::expiring) else { return Ok(None) };
         if let Some(paged) = self.paged(key, kind)? {
-            return Ok(Some(Expiring::Paged(Box::new(PagedFields::new(paged, self.now_ms())))));
+            return Ok(Some(Expiring::Paged(Box::new(PagedFields::new(paged, now_ms)))));
         }
         let mut entries = Entries::decode(value.slice_ref(expiring::inner(kind, value))).ok_or(DAMAGED)?;
         self.work().charge(value.len() + entries.len() * SCANNED_ENTRY);
-        let is_over =
-            |&at: &usize| time_of(kind.split(entries.get(at)).1).is_some_and(|it| it <= self.now_ms());
+        let is_over = |&at: &usize| time_of(kind.split(entries.get(at)).1).is_some_and(|it| it <= now_ms);
         entries.remove_all((0..entries.len()).filter(is_over).collect());
         Ok(Some(Expiring::Flat(entries)))
     }
@@ -172,7 +187,8 @@ impl<'a> View<'a> {
         self.replace_fields(key, Vec::from_iter(fields))
     }
 
-    /// Does [`View::update`] for a hash that is expiring. A field that is written loses its expiry.
+    /// Writes or removes fields, as [`View::update`] does, in a hash in which some field has an expiry. A field that is
+    /// written loses its expiry.
     pub(super) fn update_fields(
         &mut self,
         key: &Bytes,
@@ -186,7 +202,7 @@ impl<'a> View<'a> {
         Ok(held.iter().flatten().count())
     }
 
-    /// Does [`View::portable`] for a hash in pages that is expiring.
+    /// Copies a paged hash with expiring fields into one value, for [`View::portable`].
     pub(super) fn portable_fields(&self, key: &[u8], paged: Paged<'a>) -> Result<Item, Reply> {
         let fields = read_while(&mut PagedFields::new(paged, self.now_ms()), |it| self.check_portable(it))?;
         self.work().charge(fields.len() * 2 * SORTED_ENTRY);

@@ -1,4 +1,4 @@
-//! Commands on hashes. An entry is a field behind its length, and then its value.
+//! Commands on hashes. Each field is stored as one entry: the length of its name, the name, and the value.
 
 use super::numbers::{NOT_A_FLOAT, add_floats, add_integers, float, integer};
 use super::view::View;
@@ -33,7 +33,7 @@ fn write(view: &mut View<'_>, key: &Bytes, pairs: &[[Bytes; 2]]) -> Result<usize
     Ok(fields.len().saturating_sub(view.update(key, Kind::Hash, &fields)?))
 }
 
-/// The field that a command's third word names, for an increment. A missing one is 0.
+/// Reads the field that HINCRBY or HINCRBYFLOAT names in `args[2]`. A missing field counts as 0.
 fn counter(view: &mut View<'_>, args: &[Bytes]) -> Result<Field, Reply> {
     let held = view.fields(&args[1], &args[2..3])?.pop().flatten();
     Ok(held.unwrap_or(Field { value: Bytes::from_static(b"0"), expiry_ms: None }))

@@ -22,11 +22,11 @@ pub(crate) fn kind(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 pub(crate) fn rename(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     view.item(&args[1]).ok_or(NO_SUCH_KEY)?;
     if args[1] != args[2] {
-        let flat = if view.is_paged(&args[1]) { view.portable(&args[1])? } else { None };
+        let copy = if view.is_paged(&args[1]) { view.copy_for(&args[1], &args[2])? } else { None };
         // The collection is copied and its pages are deleted. The pages' keys contain the old name, so if they were
         // kept, erasing the new name would not find them.
         view.delete_pages(&args[1]);
-        let item = flat.or(view.take(&args[1]));
+        let item = copy.or(view.take(&args[1]));
         view.put(&args[2], item);
     }
     Ok(Reply::OK)
@@ -53,7 +53,7 @@ pub(crate) fn copy(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
         None => {}
     }
     let may_write = args.len() > 3 || view.item(&args[2]).is_none();
-    let Some(item) = (if may_write { view.portable(&args[1])? } else { None }) else {
+    let Some(item) = (if may_write { view.copy_for(&args[1], &args[2])? } else { None }) else {
         return Ok(false.into());
     };
     view.work().charge(item.bytes());
@@ -88,6 +88,16 @@ pub(crate) fn object_idletime(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(view.item(&args[2]).map_or(Reply::Nil, |_| Reply::Integer(0)))
 }
 
+/// `OBJECT NEXTEXPIRY key past-ms`, which Redis lacks. Answers the milliseconds until the key or one of its fields
+/// expires, or -1 if none will. It answers 0 if a field that is still stored has expired within the last `past-ms`.
+pub(crate) fn object_next_expiry(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+    let past_ms = u64::try_from(integer(&args[3])?).map_err(|_| Reply::NOT_AN_INTEGER)?;
+    let (key, now_ms) = (&args[2], view.now_ms());
+    let of_field = view.next_field_expiry_ms(key, now_ms.saturating_sub(past_ms))?;
+    let left_ms = view.expiry_ms(key).into_iter().chain(of_field).min().map(|at| at.saturating_sub(now_ms));
+    Ok(Reply::Integer(left_ms.map_or(-1, |ms| ms.try_into().unwrap_or(i64::MAX))))
+}
+
 pub(crate) fn object_refcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(view.item(&args[2]).map_or(Reply::Nil, |_| Reply::Integer(1)))
 }
@@ -98,6 +108,7 @@ pub(crate) fn object_help(_: &mut View<'_>, _: &[Bytes]) -> Outcome {
         "ENCODING <key>: the name of Redis' most similar encoding.",
         "FREQ <key>: an error, since accesses are not counted.",
         "IDLETIME <key>: always 0.",
+        "NEXTEXPIRY <key> <past-ms>: the milliseconds until the key or one of its fields expires.",
         "REFCOUNT <key>: always 1.",
     ];
     Ok(Reply::Array(lines.map(Reply::Status).into()))
@@ -111,4 +122,17 @@ pub(crate) fn memory_usage(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
         }
     }
     Ok(view.size(&args[2])?.map_or(Reply::Nil, |bytes| Reply::count(args[2].len() + bytes)))
+}
+
+/// Answers WAIT. A write is acknowledged only once `write_quorum` copies have it, so there is nothing to wait for.
+///
+/// # Errors
+/// Redis' error reply for a bad argument.
+pub fn wait(args: &[Bytes], write_quorum: u8) -> Result<Reply, Reply> {
+    integer(&args[1])?;
+    match integer(&args[2]) {
+        Ok(0..) => Ok(Reply::Integer(i64::from(write_quorum) - 1)),
+        Ok(_) => Err(Reply::fixed_error("ERR timeout is negative")),
+        Err(_) => Err(Reply::fixed_error("ERR timeout is not an integer or out of range")),
+    }
 }

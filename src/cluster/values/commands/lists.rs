@@ -232,7 +232,7 @@ pub(crate) fn ltrim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let length = view.len(&args[1], Kind::List)?;
     let kept = span.of_entries(length);
     view.remove(&args[1], Kind::List, &[0..kept.start, kept.end..length])?;
-    // LTRIM counts as a change even if it removes nothing.
+    // LTRIM counts as a change even if it removes nothing. Setting the same expiry again marks the key as changed.
     view.expire(&args[1], view.expiry_ms(&args[1]));
     Ok(Reply::OK)
 }

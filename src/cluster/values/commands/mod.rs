@@ -8,6 +8,7 @@ mod awaited;
 pub(super) mod bitfield;
 pub(super) mod bits;
 mod collection;
+pub(super) mod dump;
 pub(super) mod entries;
 pub(super) mod expiry;
 pub(super) mod field_expiry;
@@ -16,6 +17,7 @@ pub mod glob;
 pub(super) mod hashes;
 pub(super) mod hyperloglog;
 pub(super) mod keys;
+mod listed;
 pub(super) mod lists;
 mod numbers;
 mod picks;
@@ -33,13 +35,17 @@ mod work;
 
 pub use super::kind::Kind;
 pub use awaited::count_awaited;
+pub use keys::wait;
+pub use listed::{Lack, Lister, Listings};
 pub(super) use numbers::add_integers;
 pub use numbers::integer;
 pub use reach::Surroundings;
 pub use view::{KEYSPACE_FULL, Stored, View};
 pub use words::reply_too_large;
 pub(super) use words::timeout_ms;
-pub(super) use work::{ELEMENT_TOO_LARGE, TOO_MANY_PAGES, TOO_MUCH_WORK, Work, is_over_budget};
+pub(super) use work::{
+    ELEMENT_TOO_LARGE, TOO_MANY_PAGES, TOO_MUCH_WORK, TOO_MUCH_WRITTEN, Work, is_over_budget,
+};
 
 /// Carries out one command. Its words begin with its name, and `Err` is its error reply.
 pub type Handler = fn(&mut View<'_>, &[bytes::Bytes]) -> words::Outcome;

@@ -1,12 +1,12 @@
 //! Keys that a command uses without naming them, as scripts and SORT do. They are loaded on demand.
 
+use super::listed::Lister;
 use super::view::{Stored, View};
 use super::work::TOO_MUCH_WORK;
-use crate::call::Call;
 use crate::reply::Reply;
 use crate::scripts::Interpreter;
 use bytes::Bytes;
-use gtstore_protocol::limits::REDIS_TRANSACTION_KEYS_MAX;
+use gtstore_protocol::wire::peer::Publication;
 
 /// The work that is charged for fetching one key, in steps of about a nanosecond.
 const FETCH_STEPS: usize = 1500;
@@ -21,11 +21,17 @@ pub trait Surroundings: std::fmt::Debug {
     /// What a key holds. The outer `None` means that the commands cannot run here.
     fn fetch(&self, key: &Bytes) -> Option<Option<Stored>>;
 
-    /// The reply to a command that lists keys; none if the commands cannot run here.
-    fn list(&self, call: &Call) -> Option<Reply>;
+    /// The source of listings of keys; none if commands that need one cannot run here.
+    fn lister(&self) -> Option<&dyn Lister>;
 
     /// The Lua interpreter; `None` if scripts cannot run here.
     fn interpreter(&self) -> Option<&Interpreter>;
+
+    /// False if it is known that no node has a subscriber for a message.
+    fn may_be_heard(&self, message: &Publication) -> bool;
+
+    /// How many copies every acknowledged write has.
+    fn write_quorum(&self) -> u8;
 }
 
 impl<'a> View<'a> {
@@ -39,20 +45,17 @@ impl<'a> View<'a> {
         }
         let (surroundings, loaded) = (self.surroundings().ok_or(NO_SURROUNDINGS)?, self.key_count());
         let reserved = self.work().reserve(FETCH_STEPS);
-        if reserved.is_err() || loaded >= REDIS_TRANSACTION_KEYS_MAX {
+        if reserved.is_err() || loaded >= self.limits().keys() {
             return Err(self.note_over_limit(TOO_MUCH_WORK));
         }
         let stored = surroundings.fetch(key).ok_or_else(|| self.note_over_limit(OUT_OF_REACH))?;
+        self.work().earn(stored.as_ref().map_or(0, |stored| stored.bytes.len()));
         self.load(key.clone(), stored);
         Ok(())
     }
 
-    /// Answers KEYS or the like. The listing does not show the view's changes.
-    pub(crate) fn list(&self, call: &Call) -> Result<Reply, Reply> {
-        let reply = self.surroundings().and_then(|it| it.list(call));
-        reply
-            .inspect(|reply| self.work().charge(reply.weight()))
-            .ok_or_else(|| self.note_over_limit(OUT_OF_REACH))
+    pub(super) fn lister(&self) -> Result<&'a dyn Lister, Reply> {
+        self.surroundings().and_then(Surroundings::lister).ok_or_else(|| self.note_over_limit(OUT_OF_REACH))
     }
 
     pub(crate) fn interpreter(&self) -> Result<&'a Interpreter, Reply> {

@@ -28,15 +28,18 @@ pub struct Scan {
 }
 
 impl Scan {
+    /// A scan of keys with these options.
+    pub(super) fn of_keys(cursor: u64, pattern: Option<Bytes>, count: usize, kind: Option<Bytes>) -> Self {
+        Self { cursor, pattern, count, kind, is_names_only: false, has_expiries: false }
+    }
+
     /// Reads a cursor and its options, for a scan of keys or else of a collection.
     ///
     /// # Errors
     /// Redis' error reply for a bad cursor or option.
     pub fn parse(words: &[Bytes], is_of_keys: bool) -> Result<Self, Reply> {
         let (cursor, options) = words.split_first().ok_or(Reply::SYNTAX)?;
-        let cursor = parse_cursor(cursor)?;
-        let mut scan =
-            Self { cursor, pattern: None, count: 10, kind: None, is_names_only: false, has_expiries: false };
+        let mut scan = Self::of_keys(parse_cursor(cursor)?, None, 10, None);
         let mut options = options.iter();
         while let Some(option) = options.next() {
             if is(option, "novalues") {
@@ -79,7 +82,7 @@ impl Scan {
 
 const ONLY_HASHES: Reply = Reply::fixed_error("ERR NOVALUES option can only be used in HSCAN");
 
-fn parse_cursor(word: &[u8]) -> Result<u64, Reply> {
+pub(super) fn parse_cursor(word: &[u8]) -> Result<u64, Reply> {
     str::from_utf8(word)
         .ok()
         .and_then(|text| text.parse().ok())

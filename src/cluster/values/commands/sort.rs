@@ -1,9 +1,8 @@
 //! SORT and SORT_RO. The keys that their BY and GET patterns yield are not among the command's keys, so they are
 //! [loaded on demand](View::reach).
 
-use super::entries::{self, Entries};
 use super::numbers::{float, integer};
-use super::view::{Item, View};
+use super::view::View;
 use super::words::{Outcome, is};
 use super::work::{READ_ENTRY, SORTED_ENTRY};
 use crate::kind::Kind;
@@ -167,12 +166,7 @@ fn run(view: &mut View<'_>, args: &[Bytes], mut options: Options<'_>) -> Outcome
     let columns = columns.collect::<Result<Vec<_>, _>>()?;
     let cells = (0..elements.len()).flat_map(|row| columns.iter().map(move |column| column[row].clone()));
     let Some(target) = options.target else { return Ok(Reply::Array(cells.map(Reply::from).collect())) };
-    let (cells, mut list) = (Vec::from_iter(cells.map(Option::unwrap_or_default)), Entries::new());
-    view.check_flat(list.bytes().saturating_add_signed(entries::cost(&cells)))?;
-    cells.into_iter().for_each(|cell| list.insert(list.len(), cell));
-    let count = Reply::count(list.len());
-    view.put(&args[target], Item::collection(Kind::List, list, None));
-    Ok(count)
+    view.store(&args[target], Kind::List, cells.map(Option::unwrap_or_default).collect())
 }
 
 /// The elements that LIMIT leaves, in their order.

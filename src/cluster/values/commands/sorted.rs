@@ -132,7 +132,8 @@ pub(super) enum End {
 const ENDS: &[(&str, End)] = &[("min", End::Min), ("max", End::Max)];
 
 impl End {
-    /// Turns ranks from this end into positions, and back.
+    /// Converts ranks that count from this end into positions that count from the lowest score. The same call converts
+    /// them back.
     pub(super) fn flip(self, length: usize, ranks: Range<usize>) -> Range<usize> {
         match self {
             Self::Min => ranks,

@@ -6,12 +6,13 @@
 
 use super::entries::{self, Entries};
 use super::reach::Surroundings;
-use super::work::{self, Work};
+use super::work::Work;
 use crate::events::Journal;
 use crate::expiring::{self, is_expiring};
 use crate::kind::Kind;
 use crate::pages::{Bookmark, PageCache, Paged, is_head};
 use crate::reply::Reply;
+use crate::step::StepLimits;
 use bytes::{Bytes, BytesMut};
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use smallvec::SmallVec;
@@ -24,9 +25,9 @@ const UNINDEXED_KEYS_MAX: usize = 16;
 
 pub(super) const DAMAGED: Reply = Reply::fixed_error("ERR the key's stored value is damaged; DEL removes it");
 
-/// The error for a command that would have to take a large collection to another key or node.
+/// The error for a command that would have to take a large collection to a key that cannot have pages.
 pub(super) const NOT_PORTABLE: Reply = Reply::fixed_error(
-    "ERR this command must copy a whole collection, which may then have at most 1 MiB; move its elements in parts",
+    "ERR this command must copy a whole collection, which may then have at most 1 MiB; choose a key of 1 to 1000 bytes",
 );
 
 /// The error for a command that would add data to a keyspace that has reached its size limit.
@@ -53,6 +54,8 @@ pub struct View<'a> {
     surroundings: Option<&'a dyn Surroundings>,
     /// The view has run a command that a full disk would refuse.
     pub(crate) needs_room: bool,
+    /// The running script has taken something out of a key, so its further commands need no room.
+    pub(crate) is_draining: bool,
     now_ms: u64,
     random: u64,
     /// The longest string that a key may hold.
@@ -160,6 +163,7 @@ impl<'a> View<'a> {
             page_cache: None,
             surroundings: None,
             needs_room: false,
+            is_draining: false,
             now_ms,
             random: seed,
             value_bytes_max,
@@ -176,7 +180,14 @@ impl<'a> View<'a> {
     /// [`View::take_changes`].
     #[must_use]
     pub fn with_page_cache(self, page_cache: Option<&'a PageCache<'a>>) -> Self {
+        if let Some(limits) = page_cache.map(PageCache::limits).filter(|limits| limits.is_long()) {
+            self.work.set_cap(limits.work());
+        }
         Self { page_cache, ..self }
+    }
+
+    pub(crate) fn limits(&self) -> StepLimits {
+        self.page_cache.map(PageCache::limits).unwrap_or_default()
     }
 
     /// If `is_full` says that the keyspace has reached its size limit, commands that add data are refused.
@@ -229,6 +240,12 @@ impl<'a> View<'a> {
             let is_changed = std::mem::take(&mut slot.is_changed);
             is_changed.then(|| (slot.key.clone(), slot.item.as_ref().map(Item::stored)))
         })
+    }
+
+    /// The keys that commands have written, each with the kind of its value or none if it is deleted.
+    pub fn written(&self) -> impl Iterator<Item = (&Bytes, Option<Kind>)> {
+        let written = self.slots.iter().filter(|slot| slot.writes > 0);
+        written.map(|slot| (&slot.key, slot.item.as_ref().map(|item| item.kind)))
     }
 
     /// The work that commands have done on this view.
@@ -314,7 +331,8 @@ impl<'a> View<'a> {
         let end = offset.saturating_add(part.len());
         let held = self.string(key)?;
         let length = held.map_or(0, Bytes::len).max(end);
-        // Only the first of many patches copies the value.
+        // A value whose buffer is not shared is patched in place, so only the first of many patches is charged for a
+        // copy.
         let untouched = held.filter(|held| held.is_unique()).map_or(0, Bytes::len);
         self.check_size(length)?;
         let had = held.map_or(0, Bytes::len);
@@ -373,7 +391,7 @@ impl<'a> View<'a> {
         add: impl FnOnce(&mut Self) -> Result<(), Reply>,
         remove: impl FnOnce(&mut Self) -> Result<(), Reply>,
     ) -> Result<(), Reply> {
-        // Without pages no removal fails.
+        // A removal can fail only if collections have pages, so the target is saved only then.
         let before = self.page_cache.map(|_| self.checkpoint(target));
         add(self)?;
         remove(self).inspect_err(|_| before.into_iter().for_each(|before| self.roll_back(target, before)))
@@ -403,16 +421,6 @@ impl<'a> View<'a> {
         self.item(key).is_some_and(|item| item.head().is_some() || is_long(item.bytes()))
     }
 
-    /// Replaces a key by a sorted collection of distinct entries. Answers their number.
-    pub(super) fn store(&mut self, key: &Bytes, kind: Kind, added: Vec<Bytes>) -> Result<Reply, Reply> {
-        let (mut entries, count) = (Entries::new(), added.len());
-        self.check_flat(entries.bytes().saturating_add_signed(entries::cost(&added)))?;
-        self.work.charge(count * work::SORTED_ENTRY);
-        entries.insert_sorted(added);
-        self.put(key, Item::collection(kind, entries, None));
-        Ok(Reply::count(count))
-    }
-
     /// A random number below `bound`, which is not 0.
     pub(super) fn random_below(&mut self, bound: usize) -> usize {
         (self.draw() % bound as u64) as usize
@@ -423,7 +431,7 @@ impl<'a> View<'a> {
         XxHash3_64::oneshot(&self.random.to_le_bytes())
     }
 
-    pub(super) fn surroundings(&self) -> Option<&'a dyn Surroundings> {
+    pub(crate) fn surroundings(&self) -> Option<&'a dyn Surroundings> {
         self.surroundings
     }
 
@@ -523,7 +531,8 @@ impl<'a> View<'a> {
         self.slots.len() - 1
     }
 
-    /// The one place where a key gets another item. Returns the old one.
+    /// Replaces a key's value and expiry, and returns the old ones. Every replacement goes through here, so that the
+    /// counts of writes and of changed bytes stay right.
     fn swap(&mut self, key: &Bytes, item: Option<Item>, is_changed: bool) -> Option<Item> {
         let at = self.place(key).unwrap_or_else(|| self.add_slot(key));
         let slot = &mut self.slots[at];
@@ -540,7 +549,7 @@ impl<'a> View<'a> {
 mod tests {
     use super::*;
 
-    /// If the view kept its keys in a sorted list, inserting the largest count here would move a terabyte of memory.
+    /// Also guards against quadratic time: with a sorted list of keys, the largest count would move a terabyte.
     #[test]
     fn keys_come_in_any_order_and_their_changes_in_order() {
         for count in [2, UNINDEXED_KEYS_MAX, UNINDEXED_KEYS_MAX + 1, 150_000] {

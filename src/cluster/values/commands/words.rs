@@ -26,7 +26,8 @@ pub(super) fn one_of<T: Copy>(word: &[u8], options: &[(&str, T)]) -> Result<T, R
     options.iter().find(|(option, _)| is(word, option)).map(|&(_, meaning)| meaning).ok_or(Reply::SYNTAX)
 }
 
-/// The error of a command that has no subcommands, for a number of words that its arity cannot rule out.
+/// The error for a wrong number of arguments that the table's arity does not catch, such as an HSET with a field but no
+/// value. It is only for commands without subcommands.
 pub(super) fn wrong_arity(args: &[Bytes]) -> Reply {
     Reply::wrong_arity(&name(args))
 }

@@ -2,7 +2,7 @@
 //!
 //! Work is counted in steps of about a nanosecond, and is never measured, so that every node gets the same count.
 
-use crate::limits::REDIS_STEPS_MAX;
+use crate::limits::{EARNED_PER_STEP, EARNED_STEPS_MIN, REDIS_STEPS_MAX};
 use crate::reply::Reply;
 use std::cell::Cell;
 
@@ -14,18 +14,24 @@ pub(super) const READ_ENTRY: usize = 200;
 pub(super) const SORTED_ENTRY: usize = 150;
 
 /// The error for a command that would change more pages than one Paxos proposal holds.
-pub(crate) const TOO_MANY_PAGES: Reply =
-    Reply::fixed_error("ERR too large a change for one atomic step; add or remove fewer elements at a time");
+pub(crate) const TOO_MANY_PAGES: Reply = Reply::fixed_error(
+    "ERR too large a change for one atomic step; add or remove fewer elements at a time, or see --redis-step-bytes",
+);
 
 /// The error for an element that no page can hold.
 pub(crate) const ELEMENT_TOO_LARGE: Reply = Reply::fixed_error(
-    "ERR an element of a collection or a stream may have at most 1 MiB; keep it in a string",
+    "ERR an element of a collection or a stream may have at most 16 MiB, and 1 MiB before an upgrade is finished",
 );
 
 /// The error for a command that would exceed the cap on work.
 pub(crate) const TOO_MUCH_WORK: Reply = Reply::fixed_error(
-    "ERR too much work for one atomic step; name fewer or smaller keys, or split the transaction",
+    "ERR too much work for one atomic step; name fewer or smaller keys, split the transaction, or see \
+     --redis-step-bytes",
 );
+
+/// The error for a write after those before it in its step have changed too many bytes of values.
+pub(crate) const TOO_MUCH_WRITTEN: Reply =
+    Reply::fixed_error("ERR the transaction has written too much; split it into several");
 
 /// Whether a command was refused for a cap that it shares with the commands before it.
 pub(crate) fn is_over_budget(reply: &Reply) -> bool {
@@ -37,11 +43,12 @@ pub(crate) fn is_over_budget(reply: &Reply) -> bool {
 pub struct Work {
     steps: Cell<usize>,
     steps_max: Cell<usize>,
+    earned: Cell<usize>,
 }
 
 impl Default for Work {
     fn default() -> Self {
-        Self { steps: Cell::new(0), steps_max: Cell::new(REDIS_STEPS_MAX) }
+        Self { steps: Cell::new(0), steps_max: Cell::new(REDIS_STEPS_MAX), earned: Cell::new(0) }
     }
 }
 
@@ -51,10 +58,31 @@ impl Work {
         self.steps_max.set(REDIS_STEPS_MAX / keys.max(1));
     }
 
+    pub(crate) fn set_cap(&self, steps_max: usize) {
+        self.steps_max.set(steps_max);
+    }
+
+    /// Notes that these steps went into data that the commands had not used before.
+    pub(crate) fn earn(&self, steps: usize) {
+        let earned = self.earned().saturating_add(EARNED_STEPS_MIN + steps.saturating_mul(EARNED_PER_STEP));
+        self.earned.set(earned.min(self.steps_max.get()));
+    }
+
+    /// The steps that scripts may take beyond their usual limit in a long step. A script that only computes, or uses
+    /// the same data again and again, earns none.
+    pub(crate) fn earned(&self) -> usize {
+        self.earned.get()
+    }
+
     /// The steps so far.
     #[must_use]
     pub fn steps(&self) -> usize {
         self.steps.get()
+    }
+
+    /// The steps that are left below the cap.
+    pub(crate) fn left(&self) -> usize {
+        self.steps_max.get().saturating_sub(self.steps())
     }
 
     /// Counts work that is bounded by a value's size. The count may pass the cap, and then the next command is refused.

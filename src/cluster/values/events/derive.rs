@@ -69,6 +69,11 @@ impl<'c> Before<'c> {
                 after.note_change(Key { kind: None, ..target }, "copy_to");
                 after.note_overwritten(target);
             }
+            ("restore", &[key]) if view.kind_of(key.name).is_some() => {
+                after.note_change(Key { kind: None, ..key }, name);
+                after.note_overwritten(key);
+            }
+            ("restore", &[key]) => after.note_end(key),
             ("lmove" | "blmove" | "rpoplpush" | "brpoplpush", &[source, target]) => {
                 let (from, to) = if name.ends_with("move") {
                     (after.is(3, "left"), after.is(4, "left"))

@@ -35,7 +35,7 @@ structs! {
 
 /// The names of the events, by class. Positions are sent between nodes, so a new name goes to the end of its row.
 const NAMES: [(u8, &[&str]); 12] = [
-    (b'g', &["del", "expire", "persist", "rename_from", "rename_to", "copy_to"]),
+    (b'g', &["del", "expire", "persist", "rename_from", "rename_to", "copy_to", "restore"]),
     (b'$', &["set", "incrby", "append", "incrbyfloat", "setrange", "setbit", "pfadd"]),
     (b'l', &["lpush", "rpush", "lpop", "rpop", "linsert", "lset", "lrem", "ltrim", "sortstore"]),
     (b's', &["sadd", "srem", "spop", "sinterstore", "sunionstore", "sdiffstore"]),

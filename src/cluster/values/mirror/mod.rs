@@ -17,7 +17,7 @@ pub(crate) use write::{fill_draft, keep_in_draft, prepare_store};
 
 use super::commands::Stored;
 use bytes::Bytes;
-use gtstore_protocol::limits::CARRIED_BYTES_MAX;
+use gtstore_protocol::limits::LARGE_COMMAND_BYTES_MAX;
 use gtstore_protocol::types::{KeyspaceId, Term, WallMs};
 use gtstore_protocol::wire::client::Action;
 use gtstore_protocol::wire::field::{List, Max, Optional, decode, encode};
@@ -166,7 +166,7 @@ structs! {
     Reading { stored, pages: List<NAMED_PAGES_MAX>, cursor, goes_on, is_current }
     Receipt { version, digest, is_changed }
     Cursor { id, term, change }
-    NumberedPage { number, bytes: Optional<Max<CARRIED_BYTES_MAX>> }
+    NumberedPage { number, bytes: Optional<Max<LARGE_COMMAND_BYTES_MAX>> }
     PageDigest { number, digest }
 }
 

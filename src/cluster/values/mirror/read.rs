@@ -53,7 +53,8 @@ impl Gathered<'_> {
         }
         let Paging { key, page_cache } = self.paging;
         let bytes = page_cache.copy(&PageName { owner: key, id: self.id }.key(number));
-        // A page that is still on the disk counts too, so that an attempt asks for no more than the reply holds.
+        // A page that is not in memory yet counts with an estimated size, so that no more pages are read from the disk
+        // than the reply can hold.
         let weight = bytes.as_ref().map_or(page_cache.page_bytes() / 2, |bytes| bytes.len());
         self.bytes_left = self.bytes_left.saturating_sub(weight);
         self.pages.push(NumberedPage { number, bytes });

@@ -5,8 +5,8 @@
 //! tree 1   | hash of the name | length | name | expiry | value |    the others
 //! tree 2   | expiry | name |                                        the same, in the order of their expiry
 //! ```
-//! The expired fields are a prefix of tree 2. So the others have positions without them, first those of tree 0 and then
-//! the rest of tree 2, and no read but a scan passes over an expired field.
+//! The expired fields are a prefix of tree 2, so the live fields can be numbered without them: first those of tree 0,
+//! and then the rest of tree 2. Only a scan ever has to skip over expired fields.
 
 use super::edit::Put;
 use super::head::{NAMES, Paged, hash_of, named, pair};
@@ -53,6 +53,14 @@ impl<'a> PagedFields<'a> {
     pub(crate) fn expired(&mut self) -> Result<usize, Fault> {
         let rank = self.paged.rank_in((BY_TIME, Order::Bytes), &time_bytes(self.now_ms.saturating_add(1)))?;
         Ok(rank.min(self.paged.roots[BY_TIME].count))
+    }
+
+    /// When the first of the fields that are alive expires.
+    pub(crate) fn next_expiry_ms(&mut self) -> Result<Option<u64>, Fault> {
+        let at = self.expired()?;
+        let first =
+            self.entries(BY_TIME, (at < self.paged.roots[BY_TIME].count).then(|| at..at + 1).as_slice())?;
+        Ok(first.first().and_then(|entry| time_of(entry)))
     }
 
     /// The number of fields that are alive.

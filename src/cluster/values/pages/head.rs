@@ -84,9 +84,10 @@ pub fn reachable(key: &[u8], kind: Kind, value: &Bytes, source: &dyn Pages) -> O
 }
 
 impl<'a> Paged<'a> {
-    /// Whether a key can have pages: their keys contain it, and must not get too long.
+    /// Whether this key's collection can be stored in pages. Each page's key includes this key, so it must be short
+    /// enough.
     pub(crate) fn suits(key: &[u8]) -> bool {
-        // The empty key is stored under another name.
+        // The empty key has no pages, because it is stored under another name.
         (1..=OWNER_BYTES_MAX).contains(&key.len())
     }
 
@@ -392,7 +393,7 @@ pub(super) fn write_root(out: &mut Vec<u8>, root: &Node) {
     write_prefixed(out, &root.body);
 }
 
-/// The least height of each root of a kind.
+/// The least height of each of the B-trees that a collection of this kind has.
 fn heights(kind: Kind) -> &'static [u8] {
     match kind {
         Kind::List => &[0, 1, 1, 1, 0],

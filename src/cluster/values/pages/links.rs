@@ -1,9 +1,10 @@
-//! How the pages of a collection are linked. Mirrors use this to copy pages without knowing what they hold.
+//! How the pages of a collection are linked. Mirrors, RENAME and COPY use this to copy pages without knowing what they
+//! hold.
 
-use super::PageCache;
 use super::head::{Paged, collection_id};
 use super::node;
 use super::stream::Trees;
+use super::{Fault, PageCache, PageName, Patience};
 use crate::expiring::inner;
 use crate::kind::Kind;
 use bytes::Bytes;
@@ -35,6 +36,25 @@ pub fn with_collection_id(kind: Kind, value: &Bytes, id: u64) -> Bytes {
     }
     let at = value.len() - inner(kind, value).len() + 1;
     [&value[..at], &id.to_be_bytes(), &value[at + size_of::<u64>()..]].concat().into()
+}
+
+/// Copies all pages of the collection `head` of the key `source` for the key `target`, and returns that key's value.
+pub(crate) fn copy_pages(
+    page_cache: &PageCache<'_>,
+    (source, target): (&[u8], &[u8]),
+    kind: Kind,
+    head: &Bytes,
+) -> Result<Bytes, Fault> {
+    let from = PageName { owner: source, id: collection_id(kind, head).ok_or(Fault::Damaged)? };
+    let to = PageName { owner: target, id: page_cache.new_id() };
+    let (mut numbers, mut patience) = (pages_below_head(source, kind, head), Patience::default());
+    while let Some(number) = numbers.pop() {
+        if let Some(page) = patience.bear(page_cache.get(&from.key(number)))? {
+            numbers.extend(pages_below(&page));
+            page_cache.set(to.key(number), Some(page), true)?;
+        }
+    }
+    patience.end().map(|()| with_collection_id(kind, head, to.id))
 }
 
 fn children(height: u8, body: &[u8]) -> Vec<u64> {

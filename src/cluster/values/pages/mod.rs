@@ -7,7 +7,7 @@
 //! | `node` | a page's bytes |
 //! | `read`, `edit` | searching and changing one tree |
 //! | `head` | the key's own value, and the trees of each kind of collection |
-//! | `links` | which pages a head or a page refers to, for mirrors |
+//! | `links` | which pages a head or a page refers to, for mirrors and for copies |
 //! | `stream` | the same for a stream |
 //! | `fields` | the trees of a hash whose fields expire |
 //!
@@ -28,13 +28,15 @@ mod tests;
 pub(super) use fields::PagedFields;
 pub(super) use head::{Paged, is_head};
 pub use head::{collection_id, reachable};
+pub(super) use links::copy_pages;
 pub use links::{pages_below, pages_below_head, with_collection_id};
 pub(super) use name::is_page_of;
 pub use name::{PageName, owner_of};
 
 use super::events::Journal;
 use super::mirror::Memory;
-use crate::limits::{PAGES_READ_BYTES_MAX, PAGES_WRITTEN_BYTES_MAX};
+use crate::limits::PAGES_WRITTEN_BYTES_MAX;
+use crate::step::StepLimits;
 use bytes::Bytes;
 use gtstore_protocol::limits::CARRIED_BYTES_MAX;
 use std::cell::{Cell, RefCell};
@@ -44,8 +46,9 @@ use twox_hash::XxHash3_64;
 /// The least number of bytes that is charged for reading a page. Finding a page takes as long as scanning this many
 /// bytes.
 const READ_BYTES_MIN: usize = 768;
-/// Most bytes of pages that one command visits, with repetitions. A damaged tree may lead to a page again and again.
-const VISITED_BYTES_MAX: usize = 2 * PAGES_READ_BYTES_MAX;
+/// One command visits at most this many times the bytes that its step may read, counting repetitions. A damaged tree
+/// may lead to a page again and again.
+const VISITS_MAX: usize = 2;
 /// The work that is charged for visiting one byte of a page, and for writing or deleting a page, in steps of about a
 /// nanosecond.
 const VISITED_BYTE_STEPS: usize = 3;
@@ -65,6 +68,11 @@ pub trait Pages {
 
     /// The size at which a page is split, and a collection no longer stays in its key's value.
     fn page_bytes(&self) -> usize;
+
+    /// The limits of the step that uses these pages.
+    fn limits(&self) -> StepLimits {
+        StepLimits::default()
+    }
 
     /// The state that a leader keeps in memory for mirrors, which copy keys to a standby cluster; `None` if this is no
     /// leader.
@@ -99,6 +107,7 @@ pub(super) enum Fault {
 /// The pages as the commands of one atomic operation see them, including their uncommitted changes.
 pub struct PageCache<'a> {
     source: &'a dyn Pages,
+    limits: StepLimits,
     changes: RefCell<Changes>,
     effort: RefCell<Effort>,
     is_late: Cell<bool>,
@@ -109,12 +118,14 @@ pub struct PageCache<'a> {
 /// The work that has been spent on pages. An undo does not lower it.
 #[derive(Default)]
 struct Effort {
-    /// The hashes of the keys of the pages that the source has given, and the bytes of those pages.
+    /// The distinct pages that have been read, each by a hash of its key. `read_bytes` is their total size.
     read: BTreeSet<u64>,
     read_bytes: usize,
     /// The bytes of the pages that the present command has visited, with repetitions.
     visited_bytes: usize,
     steps: usize,
+    /// The bytes of the largest page so far, if that is a large element.
+    largest_bytes: usize,
 }
 
 #[derive(Default)]
@@ -141,6 +152,7 @@ impl<'a> PageCache<'a> {
     pub fn new(source: &'a dyn Pages) -> Self {
         Self {
             source,
+            limits: source.limits(),
             changes: RefCell::default(),
             effort: RefCell::default(),
             is_late: Cell::new(false),
@@ -162,6 +174,11 @@ impl<'a> PageCache<'a> {
     /// Whether some page was not in memory. The commands' results must then be discarded.
     pub fn is_late(&self) -> bool {
         self.is_late.get()
+    }
+
+    #[inline]
+    pub fn limits(&self) -> StepLimits {
+        self.limits
     }
 
     /// Whether any page has been read or written.
@@ -207,7 +224,8 @@ impl<'a> PageCache<'a> {
         self.get(key).ok()
     }
 
-    /// Takes another node's change to a page. Returns whether there is room for it.
+    /// Writes or deletes a page as another node has requested. Returns false if the page is too large, or exceeds the
+    /// limit on written bytes.
     pub(super) fn replace(&self, key: Bytes, page: Option<Bytes>) -> bool {
         self.set(key, page, false).is_ok()
     }
@@ -229,6 +247,11 @@ impl<'a> PageCache<'a> {
         self.effort.borrow().steps
     }
 
+    /// The bytes of the distinct pages that have been read, and of those that are changed.
+    pub(super) fn touched_bytes(&self) -> usize {
+        self.effort.borrow().read_bytes + self.written_bytes()
+    }
+
     /// Resets the count of page bytes visited, since each command has its own limit for that.
     pub(super) fn begin_command(&self) {
         self.effort.borrow_mut().visited_bytes = 0;
@@ -236,7 +259,7 @@ impl<'a> PageCache<'a> {
 
     fn get(&self, key: &[u8]) -> Result<Bytes, Fault> {
         let effort = &mut *self.effort.borrow_mut();
-        if effort.visited_bytes > VISITED_BYTES_MAX {
+        if effort.visited_bytes > VISITS_MAX * effort.beside_largest(self.limits.read_bytes()) {
             return Err(Fault::ReadsTooMuch);
         }
         let changed = self.changes.borrow().pages.get(key).map(|change| change.page.clone());
@@ -244,10 +267,11 @@ impl<'a> PageCache<'a> {
         let page =
             changed.map_or_else(|| self.source.get(key), |page| page.map_or(Page::Missing, Page::Here));
         let bytes = if let Page::Here(bytes) = &page { bytes.len() } else { 0 }.max(READ_BYTES_MIN);
+        effort.note_size(bytes);
         effort.visited_bytes += bytes;
         effort.steps += VISITED_BYTE_STEPS * bytes;
         if !is_changed {
-            effort.count_once(key, bytes)?;
+            effort.count_once(key, bytes, self.limits)?;
         }
         match page {
             Page::Here(bytes) => Ok(bytes),
@@ -260,16 +284,19 @@ impl<'a> PageCache<'a> {
     }
 
     fn set(&self, key: Bytes, page: Option<Bytes>, is_new: bool) -> Result<(), Fault> {
-        if page.as_ref().is_some_and(|page| page.len() > CARRIED_BYTES_MAX) {
+        let bytes = page.as_ref().map_or(0, Bytes::len);
+        if bytes > self.limits.page_bytes_max() {
             return Err(Fault::ElementTooLarge);
         }
-        let changes = &mut *self.changes.borrow_mut();
-        self.effort.borrow_mut().steps += WRITE_STEPS;
+        let (changes, effort) = (&mut *self.changes.borrow_mut(), &mut *self.effort.borrow_mut());
+        effort.note_size(bytes);
+        effort.steps += WRITE_STEPS;
         let is_new = is_new || changes.pages.get(&key).is_some_and(|change| change.is_new);
         let before =
             changes.swap(key.clone(), (page.is_some() || !is_new).then_some(Change { page, is_new }));
         changes.undo.push((key, before));
-        if changes.bytes > PAGES_WRITTEN_BYTES_MAX { Err(Fault::WritesTooMuch) } else { Ok(()) }
+        let bytes_max = self.limits.bytes(effort.beside_largest(PAGES_WRITTEN_BYTES_MAX));
+        if changes.bytes > bytes_max { Err(Fault::WritesTooMuch) } else { Ok(()) }
     }
 }
 
@@ -280,10 +307,21 @@ impl std::fmt::Debug for PageCache<'_> {
 }
 
 impl Effort {
-    fn count_once(&mut self, key: &[u8], bytes: usize) -> Result<(), Fault> {
+    fn note_size(&mut self, page_bytes: usize) {
+        if page_bytes > CARRIED_BYTES_MAX {
+            self.largest_bytes = self.largest_bytes.max(page_bytes);
+        }
+    }
+
+    /// A limit with room for one large element, so that any step can use one. A sorted set has each member twice.
+    fn beside_largest(&self, bytes_max: usize) -> usize {
+        bytes_max + 2 * self.largest_bytes
+    }
+
+    fn count_once(&mut self, key: &[u8], bytes: usize, limits: StepLimits) -> Result<(), Fault> {
         let hash = XxHash3_64::oneshot(key);
         if !self.read.contains(&hash) {
-            if self.read_bytes + bytes > PAGES_READ_BYTES_MAX {
+            if self.read_bytes + bytes > self.beside_largest(limits.read_bytes()) {
                 return Err(Fault::ReadsTooMuch);
             }
             self.read.insert(hash);

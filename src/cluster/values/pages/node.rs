@@ -5,9 +5,9 @@
 //! at height 0 an item is an entry
 //! above       | entries below it | page number | separator |
 //! ```
-//! In a sorted tree, the entries before a child are below its separator, and its own are not. A separator that has
-//! [`SEPARATOR_BYTES_MAX`] may have been cut, so it says nothing of keys that begin with it. That of a first child is
-//! never read.
+//! In a sorted tree, a child's entries sort at or above its separator, and those of earlier children sort below it. A
+//! separator of [`SEPARATOR_BYTES_MAX`] bytes may be truncated, so it cannot place a key that begins with it. The
+//! separator of a first child is never read.
 
 use super::name::{self, PageName};
 use super::{Fault, PageCache};
@@ -122,7 +122,8 @@ impl Node {
                 }
                 spot = Spot { item: Some(item), bytes: start..end, rank: passed };
             } else {
-                // Most entries differ from the key in their first bytes, where their values play no part.
+                // Compare the raw bytes first. Most entries differ from the key early on, so there is no need to find
+                // where the entry's key ends and its value begins.
                 let differing =
                     item.text.iter().zip(key).map(|(own, wanted)| own.cmp(wanted)).find(|it| it.is_ne());
                 match differing.unwrap_or_else(|| order.key(item.text).len().cmp(&key.len())) {

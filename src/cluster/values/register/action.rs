@@ -38,7 +38,7 @@ impl Operation {
 }
 
 impl Register {
-    /// Takes an operation's action if its condition holds. A new value gets `stamp` as its version.
+    /// Carries out an operation's action if its condition holds. A new value gets `stamp` as its version.
     pub(super) fn apply(
         &mut self,
         operation: &Operation,
@@ -128,7 +128,8 @@ impl Register {
                 if length > rules.value_bytes_max {
                     return Err(Status::TooLarge);
                 }
-                // Only the first of many appends copies the value.
+                // `BytesMut::from` reuses a buffer that is not shared, so only the first of many appends copies the
+                // value.
                 let mut value = self.value.take().map(BytesMut::from).unwrap_or_default();
                 value.extend_from_slice(suffix);
                 return self.store(value.freeze(), kept, stamp, rules).map(|()| Acted::Number(length as i64));

@@ -11,9 +11,10 @@
 //! A tombstone has the version of its last value. The kind of a Redis collection is one byte behind the receipts, and
 //! counts as part of them. So does a lease, which follows the kind.
 //!
-//! A register with a lease or a part in transactions has a mark in the place of that count, and a longer value. While
-//! either needs it, it is *pinned*. Its expiry is then only inside, where compaction does not act on it. With a lease
-//! the hold is optional, and has a byte before it that says whether it is there.
+//! A register with a lease or with transaction state (a *hold*) uses the longer format below. The low 16 bits of its
+//! stamp then have a special value instead of the bytes of the receipts. While the lease or the transaction needs the
+//! register, it is *pinned*: its expiry is stored only inside the value, where compaction does not act on it. With a
+//! lease the hold is optional, and a byte before it says whether it is there.
 //!
 //! ```text
 //! value    | the same head | bytes of receipts u16 | receipt ... | expiry u64 | hold | the client's value |
@@ -182,7 +183,7 @@ impl Register {
         let is_long = stamp.0 & COUNT >= UNPINNED;
         let receipt_bytes = usize::from(if is_long { reader.u16()? } else { stamp.0 as u16 });
         let rest_bytes = reader.left().checked_sub(receipt_bytes).ok_or(DecodeError::Truncated)?;
-        // A key that has receipts gets room for one more.
+        // If the key has receipts (results kept for retries), reserve room for one more, which the next write may add.
         let mut receipts =
             Vec::with_capacity(receipt_bytes.div_ceil(RECEIPT_BYTES_MIN) + receipt_bytes.min(1));
         while reader.left() >= rest_bytes + RECEIPT_BYTES_MIN {

@@ -39,6 +39,7 @@ pub use results::{choose, results};
 use crate::batch::{Paging, Setting};
 use crate::commands::Kind;
 use crate::limits::{PAGES_REAPED_EVERY_MS, RECEIPTS_MAX, STRONG_STAMP_AHEAD_MS};
+use crate::step::StepLimits;
 use action::Applied;
 use bytes::Bytes;
 use gtstore_protocol::limits::{LARGE_VALUE_BYTES_MAX, RECEIPT_MS, VALUE_BYTES_MAX};
@@ -127,6 +128,8 @@ pub struct Rules {
     pub redis_bytes_max: usize,
     /// The keyspace has reached its size limit, so Redis commands may add no data.
     pub is_full: bool,
+    /// What one atomic step of Redis commands may read and change.
+    pub step: StepLimits,
     /// Whether the cluster's feature level allows keeping long replies for a retry in a separate register. Otherwise
     /// replies that do not fit into the key's own register are lost.
     pub has_reply_registers: bool,

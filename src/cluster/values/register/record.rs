@@ -5,8 +5,9 @@
 //! absent --Ask, aborting--> some runs aborted --Decide, by another run--> decided --Close--> reaped like a tombstone
 //!    '--------------------------Decide-------------------------------------^  '-- if prepared: Resolve first
 //! ```
-//! Every change lifts the record's stamp above the transaction's. Once the record is reaped, the shard's horizon is
-//! above it too, and that refuses a late verdict.
+//! A *run* is one attempt at the transaction. Every change raises the record's stamp above the transaction's. When the
+//! record is garbage-collected, the shard's horizon rises above that stamp too. Requests with stamps below the horizon
+//! are refused, so a delayed decision cannot recreate the record.
 
 use super::hold::Hold;
 use super::{Register, Rules};

@@ -5,8 +5,9 @@
 //! | the reserved prefix | -k{ | tag, 2 bytes | } | 16 bytes of the SHA-256 of the client and the receipt's key |
 //! ```
 //! Receipts are written with every change of their key, so they have room only for short replies. Longer ones go into a
-//! register of their own, in the same frame, and their receipt has none. A client has one such register for each key.
-//! It has no value, so it is reaped like a tombstone, and no listing or backup has it.
+//! reply register, which is written in the same Paxos proposal, and the receipt then holds no replies. A client has one
+//! such register for each key. It has no value, so it is garbage-collected like a tombstone, and appears in no listing
+//! or backup.
 
 use super::envelope::SHORT_REPLIES_BYTES_MAX;
 use super::hold::Hold;

@@ -23,6 +23,7 @@ fn at(ms: u64) -> Rules {
         value_bytes_max: 20,
         redis_bytes_max: 20,
         is_full: false,
+        step: Default::default(),
         has_reply_registers: true,
         planted: Planted::NONE,
     }

@@ -13,15 +13,18 @@ use crate::batch::replies::{LOST, TOO_LARGE, encode, encode_array, encode_bulk};
 use crate::batch::{Held, Replies, Reprieve, Setting};
 use crate::call::Call;
 use crate::commands::{
-    KEYSPACE_FULL, Kind, Stored, TOO_MANY_PAGES, View, add_integers, integer, is_over_budget,
+    KEYSPACE_FULL, Kind, Lack, Listings, Stored, TOO_MANY_PAGES, TOO_MUCH_WRITTEN, View, add_integers,
+    integer, is_over_budget, reply_too_large,
 };
 use crate::events::Event;
 use crate::limits::{
     REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_RUNS_MAX, REDIS_RUNS_BYTES, REDIS_RUNS_CHANGED_BYTES_MAX,
+    REDIS_SCRIPT_STEPS_MAX,
 };
 use crate::pages::PageCache;
 use crate::reply::Reply;
 use crate::scripts::{Digest, NO_SCRIPT};
+use crate::step::StepLimits;
 use bytes::BytesMut;
 use gtstore_protocol::limits::REDIS_BATCH_STEPS;
 use gtstore_protocol::mutant::Mutant;
@@ -42,6 +45,8 @@ pub struct Ran {
     /// Each changed key once: its position in [`Batch::keys`] or among the fetched keys behind those, and its
     /// value or none if it is deleted.
     pub changes: Vec<(usize, Option<Stored>)>,
+    /// Whether a limit has refused a command that a [long step](crate::step) may allow.
+    pub needs_long_step: bool,
 }
 
 /// Why the remaining commands of one connection are not run in this batch.
@@ -49,7 +54,8 @@ pub struct Ran {
 enum Stop {
     /// The batch has reached its limit of work or bytes. The command can run in a later batch.
     Full,
-    /// The command needs a key that cannot be used, or is over a limit.
+    /// The command cannot run in a batch now. For example, a transaction keeps one of its keys locked, or its value or
+    /// reply is too large.
     Barred,
 }
 
@@ -77,6 +83,8 @@ struct State<'a> {
     /// The error of the limit that has stopped the present connection's MULTI, or its command on several keys.
     /// [`NO_SCRIPT`] instead asks the sender for the texts of the scripts.
     refusal: Option<Reply>,
+    limits: StepLimits,
+    needs_long_step: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -130,6 +138,8 @@ impl Batch {
             steps: 0,
             changed_bytes: 0,
             refusal: None,
+            limits: page_cache.map(PageCache::limits).unwrap_or_default(),
+            needs_long_step: false,
         };
         let mut start = 0;
         for &end in &self.run_ends {
@@ -284,10 +294,12 @@ impl<'a> State<'a> {
         if shares_budget && is_over_budget(&reply) {
             return Err(Stop::Full);
         }
+        self.needs_long_step |= is_about_size(&reply);
         let growth = view.changed_bytes().saturating_sub(before.1);
         self.changed_bytes += if writes { growth + self.entry_bytes(place) } else { 0 };
         self.answer(&reply).or_else(|stop| {
             self.replies.discard();
+            self.needs_long_step = true;
             match checkpoint {
                 Some(checkpoint) => self.views[at as usize].0.roll_back(key, checkpoint),
                 // The write cannot be undone, so its reply must not be an error that says it had no effect.
@@ -351,7 +363,13 @@ impl<'a> State<'a> {
         }
         let others = outside.map(|outside| {
             let lent = Lent { held: take(&mut self.held), joined: take(&mut self.joined), ..Lent::default() };
-            Others { outside, batch: self.batch, now: self.setting.now, keys: RefCell::new(lent) }
+            Others {
+                outside,
+                batch: self.batch,
+                now: self.setting.now,
+                keys: RefCell::new(lent),
+                listings: listings_of(calls),
+            }
         });
         let (mut view, is_whole) =
             (view.within(others.as_ref().map(|it| it as _)), is_whole || others.is_some());
@@ -363,16 +381,24 @@ impl<'a> State<'a> {
             let answered = self.answer(&call.run(&mut view));
             view.over_limit().filter(|_| is_whole).cloned().or(answered.err().map(|_| TOO_LARGE))
         });
+        let lack = others.as_ref().and_then(|others| others.keys.borrow_mut().lack.take());
         let is_barred = others.as_ref().is_some_and(|others| self.take_back(others.keys.take(), &mut places));
         self.steps += view.work().steps();
         let bytes = view.changed_bytes() + places.iter().map(|it| self.entry_bytes(it.0)).sum::<usize>();
         let is_too_large = bytes + self.page_bytes().saturating_sub(page_bytes)
-            > REDIS_RUNS_CHANGED_BYTES_MAX - REDIS_RUNS_BYTES;
-        let refusal = refusal.or(is_too_large.then_some(TOO_MANY_PAGES));
+            > self.limits.bytes(REDIS_RUNS_CHANGED_BYTES_MAX - REDIS_RUNS_BYTES);
+        let refusal = lack.as_ref().map(Lack::reply).or(refusal).or(is_too_large.then_some(TOO_MANY_PAGES));
         // The command may have hit a limit that earlier commands of the batch have used up. It then runs in the next
         // batch.
         let is_full = (before.is_some_and(|it| it.2) && view.over_limit().is_some_and(is_over_budget))
             || (others.is_some() && self.replies.bytes() > 0 && refusal == Some(TOO_LARGE));
+        if let Some(error) =
+            refusal.as_ref().or(view.over_limit()).filter(|_| !is_full && !is_barred && lack.is_none())
+        {
+            // A script that has run out of time or memory gets a long step only if its data has taken much of them.
+            let has_earned = view.work().earned() >= REDIS_SCRIPT_STEPS_MAX / 2 && *error != KEYSPACE_FULL;
+            self.needs_long_step |= has_earned || is_about_size(error);
+        }
         if refusal.is_some() || is_full {
             before.into_iter().for_each(|(page_cache, mark, _)| page_cache.undo(mark));
             return match refusal {
@@ -414,7 +440,7 @@ impl<'a> State<'a> {
     /// `places`. Returns whether a command needed something that is not available in this batch.
     fn take_back(
         &mut self,
-        Lent { held, joined, fetched, is_barred }: Lent,
+        Lent { held, joined, fetched, is_barred, .. }: Lent,
         places: &mut Vec<(usize, Reprieve)>,
     ) -> bool {
         (self.held, self.joined) = (held, joined);
@@ -428,12 +454,8 @@ impl<'a> State<'a> {
 
     #[inline]
     fn answer(&mut self, reply: &Reply) -> Result<(), Stop> {
-        let out = self.replies.out();
-        if encode(reply, out, REPLY_BYTES_MAX) && out.len() <= REPLY_BYTES_MAX {
-            Ok(())
-        } else {
-            Err(Stop::Barred)
-        }
+        let (out, bytes_max) = (self.replies.out(), self.limits.bytes(REPLY_BYTES_MAX));
+        if encode(reply, out, bytes_max) && out.len() <= bytes_max { Ok(()) } else { Err(Stop::Barred) }
     }
 
     /// An empty working copy (view) for commands, with a random seed of its own.
@@ -501,8 +523,22 @@ impl<'a> State<'a> {
             keys.filter(|(_, (_, note))| note.is_changed)
                 .filter_map(|(place, (held, _))| held.map(|held| (place, held.stored))),
         );
-        Ran { replies: self.replies.finish(), changes }
+        Ran { replies: self.replies.finish(), changes, needs_long_step: self.needs_long_step }
     }
+}
+
+/// The listings that a single script has in place of its text: see
+/// [`Commands::push_listed`](super::Commands::push_listed).
+fn listings_of(calls: &[Call]) -> Listings {
+    let [call] = calls else { return Listings::default() };
+    Digest::in_call(call).and(call.args.last().cloned()).and_then(Listings::decode).unwrap_or_default()
+}
+
+/// Whether a reply is the error of a limit that grows with the size of a step.
+#[inline]
+fn is_about_size(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(_))
+        && (is_over_budget(reply) || [TOO_LARGE, TOO_MUCH_WRITTEN, reply_too_large()].contains(reply))
 }
 
 #[inline]

@@ -4,6 +4,7 @@
 use super::{KeyAccess, Verb, is_plain_key};
 use crate::batch::{Mark, needs_room};
 use crate::call::{Access, Call};
+use crate::commands::Listings;
 use crate::limits::{REDIS_BATCH_KEYS, REDIS_BATCH_RUNS_MAX, REDIS_LARGE_SET_BYTES};
 use crate::table::Flags;
 use bytes::Bytes;
@@ -106,9 +107,17 @@ impl Commands {
         let Some((name, words)) = call.args.split_first() else { return };
         if self.push_quick(name, words.iter().map(|word| &word[..])).is_none() {
             let mut entry = self.blank(call.spec.name);
-            self.put_call(call, &mut entry);
+            self.put_call(call, &[], &mut entry);
             self.entries.push(entry);
         }
+    }
+
+    /// Adds a script with the listings of keys that it needs. They take the place of its text. From level 11 on, the
+    /// leader answers with a [`Lack`](crate::commands::Lack) if the script needs a further one.
+    pub fn push_listed(&mut self, call: &Call, listings: &Listings) {
+        let mut entry = self.blank(call.spec.name);
+        self.put_call(call, &listings.encode(), &mut entry);
+        self.entries.push(entry);
     }
 
     /// Adds the blocking pop of the waiting client `waiter`. The pop does not take elements that clients who have
@@ -117,7 +126,7 @@ impl Commands {
         self.put_head(Verb::Pop, 1);
         self.put_word(&waiter.to_le_bytes());
         let mut entry = self.blank(call.spec.name);
-        self.put_call(call, &mut entry);
+        self.put_call(call, &[], &mut entry);
         self.entries.push(entry);
     }
 
@@ -138,7 +147,7 @@ impl Commands {
             self.put_word(&encoded.into_bytes());
             entry.key_bytes = entry.key_bytes.max(self.note_key(key));
         }
-        calls.for_each(|call| self.put_call(call, &mut entry));
+        calls.for_each(|call| self.put_call(call, &[], &mut entry));
         self.entries.push(Entry { end: self.end(), ..entry });
     }
 
@@ -291,11 +300,11 @@ impl Commands {
         Entry { name, end: self.end(), key_bytes: 0, writes: false, grows: false, needs_time: false }
     }
 
-    fn put_call(&mut self, call: &Call, entry: &mut Entry) {
+    fn put_call(&mut self, call: &Call, listings: &[u8], entry: &mut Entry) {
         self.put_head(Verb::Call, call.args.len());
         match call.args.split_last().filter(|_| call.spec.flags.has(Flags::SCRIPT)) {
             Some((text, words)) => {
-                words.iter().chain([&Bytes::new()]).for_each(|word| self.put_word(word));
+                words.iter().map(|word| &word[..]).chain([listings]).for_each(|word| self.put_word(word));
                 self.texts.push((self.entries.len(), text.clone()));
                 // A script that names no key is sent to the leader of hash slot 0. That is the right one if all shards
                 // have the same owners.

@@ -136,7 +136,8 @@ impl Batch {
         &self.keys
     }
 
-    /// The keys behind the first `count` that a command needs, if it is the first to name one of those `count`.
+    /// The further keys that the leader must load if it has stopped after the first `count` keys, so that the command
+    /// which has needed the last of those has all its keys.
     #[must_use]
     pub fn rest_of_command(&self, count: usize) -> &[BatchKey] {
         let end_of = |step: &Step| self.mentions[step.mentions.clone()].iter().map(|it| it.place + 1).max();

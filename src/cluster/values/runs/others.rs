@@ -2,12 +2,11 @@
 
 use super::decode::Batch;
 use crate::batch::{Held, Reprieve};
-use crate::call::Call;
-use crate::commands::{Stored, Surroundings};
-use crate::reply::Reply;
+use crate::commands::{Lack, Lister, Listings, Stored, Surroundings};
 use crate::scripts::Interpreter;
 use bytes::Bytes;
 use gtstore_protocol::types::WallMs;
+use gtstore_protocol::wire::peer::Publication;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -18,6 +17,10 @@ pub struct Outside<'a> {
     pub fetch: &'a dyn Fn(&Bytes) -> Option<Held>,
     /// The Lua interpreter; `None` if this node runs no scripts.
     pub scripts: Option<&'a Interpreter>,
+    /// See [`Surroundings::may_be_heard`].
+    pub may_be_heard: &'a dyn Fn(&Publication) -> bool,
+    /// See [`Surroundings::write_quorum`].
+    pub write_quorum: u8,
 }
 
 /// The keys that were added to a batch while it ran, because a command has used them without naming them.
@@ -35,6 +38,8 @@ pub(super) struct Others<'a> {
     pub(super) batch: &'a Batch,
     pub(super) now: WallMs,
     pub(super) keys: RefCell<Lent>,
+    /// The listings of keys that have come with a script.
+    pub(super) listings: Listings,
 }
 
 #[derive(Debug, Default)]
@@ -46,6 +51,8 @@ pub(super) struct Lent {
     pub(super) fetched: Vec<(usize, Reprieve)>,
     /// A command has needed something that is not available in this batch, such as a key that cannot be used now.
     pub(super) is_barred: bool,
+    /// The first listing that the script has needed beyond those that came with it.
+    pub(super) lack: Option<Lack>,
 }
 
 impl Joined {
@@ -81,13 +88,31 @@ impl Surroundings for Others<'_> {
         Some(stored)
     }
 
-    fn list(&self, _: &Call) -> Option<Reply> {
-        self.keys.borrow_mut().is_barred = true;
-        None
+    fn lister(&self) -> Option<&dyn Lister> {
+        self.keys.borrow_mut().is_barred |= self.listings.is_empty();
+        (!self.listings.is_empty()).then_some(self)
     }
 
     fn interpreter(&self) -> Option<&Interpreter> {
         self.outside.scripts
+    }
+
+    fn may_be_heard(&self, message: &Publication) -> bool {
+        (self.outside.may_be_heard)(message)
+    }
+
+    fn write_quorum(&self) -> u8 {
+        self.outside.write_quorum
+    }
+}
+
+impl Lister for Others<'_> {
+    fn listings(&self) -> &Listings {
+        &self.listings
+    }
+
+    fn want(&self, lack: Lack) {
+        self.keys.borrow_mut().lack.get_or_insert(lack);
     }
 }
 

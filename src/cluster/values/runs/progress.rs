@@ -5,13 +5,16 @@
 //! replies | each run's replies | row ... | bytes of the rows u32 |
 //! row     | twice the number of a run's replies, plus 1 if it is barred | their bytes |
 //! ```
-//! A receipt has each run's replies up to its last write. After a retry the reads behind that are sent again. If they
-//! are too long for it, they go into a reply register.
+//! A receipt has each run's replies up to its last write. After a retry, the reads that follow that write are sent
+//! again. Replies that are too long for the receipt go into a separate register. Those that only a long step can give
+//! are not kept.
 
 use super::decode::Batch;
 use crate::batch::replies::{LOST, encode, take_number};
 use crate::batch::{Replies, Setting};
-use crate::limits::{REDIS_BATCH_RUNS_MAX, REDIS_RECEIPT_BYTES, REDIS_RECEIPT_BYTES_MAX};
+use crate::limits::{
+    REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_RUNS_MAX, REDIS_RECEIPT_BYTES, REDIS_RECEIPT_BYTES_MAX,
+};
 use crate::reply::Reply;
 use bytes::Bytes;
 use gtstore_protocol::leb128;
@@ -134,8 +137,9 @@ impl Collector {
         if !is_write || (self.all.count > 1 && self.planted.is(Mutant::ShortReceipt)) {
             return;
         }
-        let fits =
-            self.has_reply_register || self.kept.replies.len() + end - self.unkept <= self.kept_bytes_max;
+        let bytes_max =
+            if self.has_reply_register { REDIS_BATCH_REPLY_BYTES_MAX } else { self.kept_bytes_max };
+        let fits = self.kept.replies.len() + end - self.unkept <= bytes_max;
         match &self.all.replies[self.unkept..if fits { end } else { start }] {
             &[byte] => self.kept.replies.push(byte),
             bytes => self.kept.replies.extend_from_slice(bytes),

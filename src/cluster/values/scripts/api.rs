@@ -5,8 +5,9 @@ use super::convert::{line_of, wrap};
 use gtstore_lua::Budget;
 use gtstore_lua::mlua::{Function, Lua, Result, Table, Value};
 
-/// The functions that depend on the present run. `hook[1]` is [`Bridge::serve`](super::bridge::Bridge::serve).
-/// It gets the arguments in a table, because mlua can hold only some 8,000 values at once.
+/// Lua source for the functions, such as `redis.call`, that depend on which script is running. They call `hook[1]`,
+/// which is [`Bridge::serve`](super::bridge::Bridge::serve). It gets the arguments in a table, because mlua can hold
+/// only some 8,000 values at once.
 const CALLS: &str = r#"
 local redis, hook, error, select = ...
 function redis.call(...)
@@ -38,7 +39,7 @@ const NUMBERS: [(&str, i32); 10] = [
     ("REPL_SLAVE", 2),
     ("REPL_REPLICA", 2),
     ("REPL_ALL", 3),
-    ("REDIS_VERSION_NUM", 0x07_02_00),
+    ("REDIS_VERSION_NUM", 0x07_04_00),
 ];
 
 /// The work that is charged for hashing one byte, and for writing one line of the log, in steps of about a nanosecond.

@@ -2,8 +2,9 @@
 
 use super::Grants;
 use super::convert::{Protocol, to_lua, to_word};
+use crate::batch::needs_room;
 use crate::call::{Access, Call};
-use crate::commands::{View, integer};
+use crate::commands::{View, integer, wait};
 use crate::limits::{REDIS_SCRIPT_CALL_BYTES_MAX, REDIS_SCRIPT_PUBLISHED_BYTES_MAX, REDIS_SCRIPT_STEPS_MAX};
 use crate::pages::PageCache;
 use crate::reply::Reply;
@@ -13,7 +14,7 @@ use gtstore_access::{Need, Refusal};
 use gtstore_lua::Budget;
 use gtstore_lua::mlua::{Lua, Result as LuaResult, Table, Value};
 use gtstore_protocol::limits::channels::CHANNEL_BYTES_MAX;
-use gtstore_protocol::wire::peer::Topic;
+use gtstore_protocol::wire::peer::{Audience, Publication, Topic};
 
 /// The work that is charged for passing one command from Lua, and each of its words, in steps of about a nanosecond.
 const CALL_STEPS: usize = 1000;
@@ -55,7 +56,7 @@ impl<'b, 'v> Bridge<'b, 'v> {
         (is_command, count, args): (bool, usize, Table),
     ) -> LuaResult<(bool, Value)> {
         self.budget.charge(CALL_STEPS + count * WORD_STEPS)?;
-        let before = self.view.work().steps();
+        let (before, earned) = (self.view.work().steps(), self.view.work().earned());
         let (Ok(reply) | Err(reply)) = match is_command {
             true => self.words(count, &args).and_then(parse).and_then(|call| self.run(&call)),
             false => self.choose_protocol(count, &args),
@@ -63,12 +64,15 @@ impl<'b, 'v> Bridge<'b, 'v> {
         if self.view.over_limit().is_some() {
             return Err(self.budget.abort());
         }
+        if self.view.limits().is_long() {
+            self.budget.grant(self.view.work().earned() - earned);
+        }
         let steps = self.view.work().steps() - before;
         self.shared_steps += steps;
         self.budget.charge(steps)?;
         let has_failed = matches!(reply, Reply::Error(_));
-        // A page is missing, so this run will be discarded. If the script goes on, it may name further pages that the
-        // next run needs.
+        // A B-tree page is not in memory, so the script's result will be discarded and it will run again. Hide the
+        // error and let it go on, so that it reveals further pages to load.
         if has_failed && self.view.page_cache().is_some_and(PageCache::is_late) {
             return Ok((true, Value::Boolean(false)));
         }
@@ -77,6 +81,7 @@ impl<'b, 'v> Bridge<'b, 'v> {
 
     /// The script's reply, together with the messages that it has published. Returns `Err` if a limit was exceeded.
     pub(super) fn finish(self, reply: Result<Reply, Reply>) -> Result<Reply, Reply> {
+        self.view.is_draining = false;
         // The script is charged for its measured CPU time if that exceeds its counted work. Otherwise one batch or
         // MULTI could hold many scripts that are slow although they count little work.
         let steps = self.budget.spent().max(self.budget.timed_steps().min(REDIS_SCRIPT_STEPS_MAX));
@@ -115,15 +120,31 @@ impl<'b, 'v> Bridge<'b, 'v> {
             Class::Keys(_) if call.spec.flags.has(Flags::SCRIPT) => Err(NOT_ALLOWED),
             Class::Keys(_) => {
                 call.keys().try_for_each(|key| self.view.reach(key))?;
-                Ok(call.run(self.view))
+                Ok(self.run_on_keys(call))
             }
-            Class::Database(Database::Keys | Database::Scan | Database::Size | Database::RandomKey) => {
-                self.view.list(call)
+            Class::Database(
+                command @ (Database::Keys | Database::Scan | Database::Size | Database::RandomKey),
+            ) => self.view.list(command, &call.args[1..]),
+            Class::Database(Database::Wait) => {
+                wait(&call.args, self.view.surroundings().map_or(1, |it| it.write_quorum()))
             }
-            Class::Database(Database::Wait) => Ok(Reply::Integer(0)),
             Class::Database(Database::Flush | Database::FlushAll) => Err(NOT_ALLOWED),
             Class::Session(own) => self.run_own(own, &call.args),
         }
+    }
+
+    /// Runs a command whose keys are loaded. Once a script has taken something out of a key, it may add data to a full
+    /// database. Workers take a job and note it elsewhere in one script, and could otherwise never drain their queue.
+    fn run_on_keys(&mut self, call: &Call) -> Reply {
+        let may_take =
+            call.access() != Access::Read && !needs_room(call) && !call.spec.flags.has(Flags::TIMES);
+        if self.view.is_draining || !may_take {
+            return call.run(self.view);
+        }
+        let writes = |view: &View<'_>| call.keys().map(|key| u64::from(view.writes_of(key))).sum::<u64>();
+        let (before, reply) = (writes(self.view), call.run(self.view));
+        self.view.is_draining = writes(self.view) != before;
+        reply
     }
 
     /// Runs the few commands that normally belong to a connection, but that a script may call too, such as PING and
@@ -133,12 +154,11 @@ impl<'b, 'v> Bridge<'b, 'v> {
         match (own, &words[1..]) {
             (Own::Ping, []) => Ok(Reply::Status("PONG")),
             (Own::Ping | Own::Echo, [text]) => Ok(Reply::Bulk(text.clone())),
+            (Own::Ping, _) => Err(Reply::wrong_arity("ping")),
             (Own::Time, _) => {
                 Ok(Reply::bulks([now_ms / 1000, now_ms % 1000 * 1000].map(|it| it.to_string().into())))
             }
-            (Own::Info, _) => {
-                Ok(Reply::Text(format!("# Server\r\nredis_version:{}\r\n", crate::REDIS_VERSION)))
-            }
+            (Own::Info, sections) => info(sections),
             (Own::Select, [number]) => integer(number)
                 .and(Err(Reply::fixed_error("ERR a script runs in one database; SELECT it before EVAL"))),
             (Own::PubSub(PubSub::Publish(topic)), [channel, payload]) => {
@@ -148,7 +168,8 @@ impl<'b, 'v> Bridge<'b, 'v> {
         }
     }
 
-    /// Keeps a message until the commit. The reply is 0, since no subscriber has received it yet.
+    /// Keeps a message until the commit. Its subscribers cannot be counted before that, so the reply is 1 unless it is
+    /// known that there are none.
     fn publish(&mut self, topic: Topic, channel: &Bytes, payload: &Bytes) -> Result<Reply, Reply> {
         if channel.len() > CHANNEL_BYTES_MAX {
             return Err(Reply::error(format!(
@@ -165,7 +186,9 @@ impl<'b, 'v> Bridge<'b, 'v> {
             )));
         }
         self.published.push(message);
-        Ok(Reply::Integer(0))
+        let audience = if topic == Topic::ShardChannel { Audience::Shard } else { Audience::All };
+        let message = Publication { audience, channel: channel.clone(), payload: payload.clone() };
+        Ok(self.view.surroundings().is_none_or(|it| it.may_be_heard(&message)).into())
     }
 
     fn check_rights(&self, call: &Call) -> Result<(), Reply> {
@@ -190,12 +213,31 @@ impl<'b, 'v> Bridge<'b, 'v> {
 
 const _: () = assert!(REDIS_SCRIPT_CALL_BYTES_MAX == 16 << 20 && REDIS_SCRIPT_PUBLISHED_BYTES_MAX == 4 << 20);
 
+/// Answers INFO with the lines that are the same at every node. The script may run at another than its client's.
+fn info(names: &[Bytes]) -> Result<Reply, Reply> {
+    let is_among = |name: &Bytes, all: &[&str]| all.iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()));
+    let is_all = |name: &Bytes| is_among(name, &["default", "all", "everything"]);
+    if !names.iter().all(|name| is_all(name) || is_among(name, &["server", "replication"])) {
+        return Err(Reply::fixed_error("ERR in a script, INFO has only the sections server and replication"));
+    }
+    let server = format!("redis_version:{}", crate::REDIS_VERSION);
+    let sections = [("Server", server.as_str()), ("Replication", "role:master\r\nconnected_slaves:0")];
+    let is_meant =
+        |title: &str| names.is_empty() || names.iter().any(|name| is_all(name) || is_among(name, &[title]));
+    let texts =
+        sections.iter().filter(|it| is_meant(it.0)).map(|(title, lines)| format!("# {title}\r\n{lines}\r\n"));
+    Ok(Reply::Text(texts.collect::<Vec<_>>().join("\r\n")))
+}
+
 fn parse(words: Vec<Bytes>) -> Result<Call, Reply> {
     let name = words.first().cloned();
     let name =
         name.ok_or(Reply::fixed_error("ERR Please specify at least one argument for this redis lib call"))?;
     Call::parse(words).map_err(|_| match table::find(&name) {
         Some(_) => Reply::fixed_error("ERR Wrong number of args calling Redis command from script"),
+        None if let Some(reason) = crate::call::why_left_out(&name) => {
+            Reply::error(format!("ERR Unknown Redis command called from script, because {reason}"))
+        }
         None => Reply::fixed_error("ERR Unknown Redis command called from script"),
     })
 }

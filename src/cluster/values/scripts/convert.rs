@@ -5,7 +5,7 @@
 //! the script's time budget at each value.
 
 use super::interpreter::TOO_LONG;
-use crate::commands::{Work, reply_too_large};
+use crate::commands::{View, Work, reply_too_large};
 use crate::limits::{REDIS_BATCH_REPLY_BYTES_MAX, REDIS_REPLY_DEPTH_MAX};
 use crate::reply::{Reply, double_text};
 use bytes::Bytes;
@@ -83,10 +83,10 @@ pub(super) fn to_lua(lua: &Lua, reply: &Reply, protocol: Protocol, budget: &Budg
 pub(super) fn to_reply(
     value: &Value,
     protocol: Protocol,
-    work: &Work,
+    view: &View<'_>,
     budget: &Budget,
 ) -> Result<Reply, Reply> {
-    Reader { protocol, work, budget, room: REDIS_BATCH_REPLY_BYTES_MAX }
+    Reader { protocol, work: view.work(), budget, room: view.limits().bytes(REDIS_BATCH_REPLY_BYTES_MAX) }
         .read(value, REDIS_REPLY_DEPTH_MAX - 2)
 }
 

@@ -85,8 +85,9 @@ impl Interpreter {
     ) -> Result<Reply, Reply> {
         let (compiled, Machine { sandbox, hook }) = (self.find(bound.digest, bound.text)?, self.machine()?);
         // The scripts of a MULTI share the limit.
-        let steps = REDIS_SCRIPT_STEPS_MAX.saturating_sub(view.work().steps());
-        let memory_bytes = self.budget.per_request(REDIS_SCRIPT_MEMORY_BYTES_MAX);
+        let earned = if view.limits().is_long() { view.work().earned() } else { 0 };
+        let steps = (REDIS_SCRIPT_STEPS_MAX + earned).saturating_sub(view.work().steps());
+        let memory_bytes = view.limits().script_bytes(self.budget.per_request(REDIS_SCRIPT_MEMORY_BYTES_MAX));
         let (limits, seed) = (Limits { steps, memory_bytes }, view.draw());
         let may_write = may_write && compiled.may_write;
         let mut bridge = Bridge::new(view, sandbox.budget(), bound.grants.as_ref(), may_write);
@@ -95,7 +96,7 @@ impl Interpreter {
             Ok(sandbox.run(&compiled.script, bound.keys, bound.args, seed, limits))
         });
         let reply = match ran.map_err(broken)? {
-            Ok(value) => convert::to_reply(&value, bridge.protocol, bridge.view.work(), sandbox.budget()),
+            Ok(value) => convert::to_reply(&value, bridge.protocol, bridge.view, sandbox.budget()),
             Err(Failure::Raised { value, line }) => Ok(raised(&value, bound.digest, line)),
             Err(Failure::TooLong) => Err(TOO_LONG),
             Err(Failure::TooLarge) => Err(Reply::error(format!(

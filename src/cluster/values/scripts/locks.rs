@@ -8,8 +8,8 @@ const TEXT_BYTES_MAX: usize = 4096;
 
 /// The [`fingerprint`] of each known lock script.
 const KNOWN: &[&str] = &[
-    // Redis' documentation and most Redlock clients: if GET is the token then return DEL, PEXPIRE or EXPIRE, else 0.
-    // Those with DEL and PEXPIRE also without the `else`.
+    // The script of Redis' documentation and of most Redlock clients. If GET returns the token, it returns the result
+    // of DEL, PEXPIRE or EXPIRE, and otherwise 0. The variants with DEL and PEXPIRE are also listed without the `else`.
     "ba21f743594ea2ef39eb21b3d79069de92481943",
     "d5805c6506f32d12877c0d6860033303cc4f1903",
     "78cb18915f6158421d98f2c5915704f75ce7c101",

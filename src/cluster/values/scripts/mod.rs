@@ -66,7 +66,7 @@ structs! {
 /// The parts of a call that [`Script::bind`] has made.
 ///
 /// ```text
-/// | name | digest, and grants if any | count of keys | key ... | argument ... | text, or no bytes in a run |
+/// | name | digest, and grants if any | count of keys | key ... | argument ... | text; in a run, any listings |
 /// ```
 struct Bound<'a> {
     digest: Digest,

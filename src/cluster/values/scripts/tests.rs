@@ -20,6 +20,7 @@ const RELEASE: &str =
 struct Leader {
     scripts: Interpreter,
     keys: BTreeMap<Bytes, Bytes>,
+    is_full: bool,
 }
 
 fn call(words: &[&str]) -> Call {
@@ -62,7 +63,7 @@ impl Leader {
         let setting = Setting {
             now: WallMs(1000),
             value_bytes_max: 1 << 20,
-            is_full: false,
+            is_full: self.is_full,
             writes: true,
             planted: Planted::NONE,
         };
@@ -70,7 +71,12 @@ impl Leader {
             held,
             setting,
             None,
-            Some(Outside { fetch: &fetch, scripts: Some(&self.scripts) }),
+            Some(Outside {
+                fetch: &fetch,
+                scripts: Some(&self.scripts),
+                may_be_heard: &|_| true,
+                write_quorum: 2,
+            }),
         );
         for (at, stored) in ran.changes {
             let key = names.borrow()[at].clone();
@@ -203,6 +209,25 @@ fn each_command_of_a_script_needs_the_rights_of_its_caller() {
         error.starts_with("NOPERM ann lacks a right: write db/bob:2") && leader.keys.len() == 2,
         "{error}"
     );
+}
+
+#[test]
+fn in_a_full_database_a_script_may_add_only_after_it_has_removed_something() {
+    let mut leader = Leader { is_full: true, ..Leader::default() };
+    leader.keys.insert("job".into(), "x".into());
+    let script = |first: &str| eval(&format!("redis.call({first}) return redis.call('set', 'taken', 1)"));
+    for first in ["'get', 'job'", "'del', 'absent'", "'lpop', 'absent'", "'expire', 'job', 100"] {
+        assert!(leader.error(script(first)).starts_with("OOM") && leader.keys.len() == 1, "{first}");
+    }
+    assert_eq!(leader.ask(script("'del', 'job'")), Reply::OK);
+    assert_eq!(Vec::from_iter(leader.keys.keys()), ["taken"]);
+
+    // The room is the script's alone, and not that of the MULTI around it.
+    let (mut multi, remove) = (Commands::default(), "redis.call('del', 'taken')");
+    leader.scripts.learn(remove.as_bytes()).unwrap();
+    multi.push_multi(std::iter::empty(), [eval(remove), call(&["set", "more", "1"])].iter());
+    let reply = decode_replies(leader.run(&multi).replies).next().unwrap();
+    assert!(matches!(&reply, Reply::Error(error) if error.text.starts_with("OOM")), "{reply:?}");
 }
 
 #[test]

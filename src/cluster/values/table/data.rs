@@ -5,8 +5,8 @@ use super::{
     database, range, read, store, write,
 };
 use crate::commands::{
-    algebra, bitfield, bits, expiry, field_expiry, hashes, hyperloglog, keys, lists, ranges, sets, sort,
-    sorted, strings,
+    algebra, bitfield, bits, dump, expiry, field_expiry, hashes, hyperloglog, keys, lists, ranges, sets,
+    sort, sorted, strings,
 };
 
 pub(super) const STRINGS: &[Spec] = &[
@@ -18,7 +18,7 @@ pub(super) const STRINGS: &[Spec] = &[
     read("digest", 2, ONE, strings::digest),
     read("get", 2, ONE, strings::get).with(Flags::GET),
     write("getdel", 2, ONE, strings::getdel).with(Flags::SHRINKS),
-    write("getex", -2, ONE, strings::getex).with(Flags::SHRINKS),
+    write("getex", -2, ONE, strings::getex).with(Flags::SHRINKS).with(Flags::TIMES),
     read("getrange", 4, ONE, strings::getrange),
     write("getset", 3, ONE, strings::getset),
     write("incr", 2, ONE, strings::incr),
@@ -60,9 +60,11 @@ pub(super) const GENERIC: &[Spec] = &[
         .with(Flags::DELETES)
         .with(Flags::SPLITS)
         .needing(Right::Delete),
+    read("dump", 2, ONE, dump::dump).with(Flags::LEVEL_ELEVEN),
     read("exists", -2, ALL, keys::exists).with(Flags::SPLITS),
-    write("rename", 3, TWO, keys::rename),
-    write("renamenx", 3, TWO, keys::renamenx),
+    write("rename", 3, TWO, keys::rename).with(Flags::SHRINKS),
+    write("renamenx", 3, TWO, keys::renamenx).with(Flags::SHRINKS),
+    write("restore", -4, ONE, dump::restore).with(Flags::LEVEL_ELEVEN),
     write("sort", -2, Keys::SourceAndStore, sort::sort)
         .with(Flags::REACHES)
         .needing(Right::Store { target: 1 }),
@@ -74,12 +76,12 @@ pub(super) const GENERIC: &[Spec] = &[
         .with(Flags::DELETES)
         .with(Flags::SPLITS)
         .needing(Right::Delete),
-    write("expire", -3, ONE, expiry::expire).with(Flags::SHRINKS),
-    write("expireat", -3, ONE, expiry::expireat).with(Flags::SHRINKS),
+    write("expire", -3, ONE, expiry::expire).with(Flags::SHRINKS).with(Flags::TIMES),
+    write("expireat", -3, ONE, expiry::expireat).with(Flags::SHRINKS).with(Flags::TIMES),
     read("expiretime", 2, ONE, expiry::expiretime),
-    write("persist", 2, ONE, expiry::persist).with(Flags::SHRINKS),
-    write("pexpire", -3, ONE, expiry::pexpire).with(Flags::SHRINKS),
-    write("pexpireat", -3, ONE, expiry::pexpireat).with(Flags::SHRINKS),
+    write("persist", 2, ONE, expiry::persist).with(Flags::SHRINKS).with(Flags::TIMES),
+    write("pexpire", -3, ONE, expiry::pexpire).with(Flags::SHRINKS).with(Flags::TIMES),
+    write("pexpireat", -3, ONE, expiry::pexpireat).with(Flags::SHRINKS).with(Flags::TIMES),
     read("pexpiretime", 2, ONE, expiry::pexpiretime),
     read("pttl", 2, ONE, expiry::pttl),
     read("ttl", 2, ONE, expiry::ttl),
@@ -95,6 +97,7 @@ const OBJECT: &[Spec] = &[
     read("object|freq", 3, AFTER_SUBCOMMAND, keys::object_freq),
     read("object|help", 2, Keys::None, keys::object_help),
     read("object|idletime", 3, AFTER_SUBCOMMAND, keys::object_idletime),
+    read("object|nextexpiry", 4, AFTER_SUBCOMMAND, keys::object_next_expiry).with(Flags::LEVEL_ELEVEN),
     read("object|refcount", 3, AFTER_SUBCOMMAND, keys::object_refcount),
 ];
 
@@ -115,14 +118,14 @@ pub(super) const HASHES: &[Spec] = &[
     write("hsetnx", 4, ONE, hashes::hsetnx),
     read("hstrlen", 3, ONE, hashes::hstrlen),
     read("hvals", 2, ONE, hashes::hvals),
-    write("hexpire", -6, ONE, field_expiry::hexpire).with(Flags::SHRINKS),
-    write("hexpireat", -6, ONE, field_expiry::hexpireat).with(Flags::SHRINKS),
+    write("hexpire", -6, ONE, field_expiry::hexpire).with(Flags::SHRINKS).with(Flags::TIMES),
+    write("hexpireat", -6, ONE, field_expiry::hexpireat).with(Flags::SHRINKS).with(Flags::TIMES),
     read("hexpiretime", -5, ONE, field_expiry::hexpiretime),
     write("hgetdel", -5, ONE, field_expiry::hgetdel).with(Flags::SHRINKS),
-    write("hgetex", -5, ONE, field_expiry::hgetex).with(Flags::SHRINKS),
-    write("hpersist", -5, ONE, field_expiry::hpersist).with(Flags::SHRINKS),
-    write("hpexpire", -6, ONE, field_expiry::hpexpire).with(Flags::SHRINKS),
-    write("hpexpireat", -6, ONE, field_expiry::hpexpireat).with(Flags::SHRINKS),
+    write("hgetex", -5, ONE, field_expiry::hgetex).with(Flags::SHRINKS).with(Flags::TIMES),
+    write("hpersist", -5, ONE, field_expiry::hpersist).with(Flags::SHRINKS).with(Flags::TIMES),
+    write("hpexpire", -6, ONE, field_expiry::hpexpire).with(Flags::SHRINKS).with(Flags::TIMES),
+    write("hpexpireat", -6, ONE, field_expiry::hpexpireat).with(Flags::SHRINKS).with(Flags::TIMES),
     read("hpexpiretime", -5, ONE, field_expiry::hpexpiretime),
     read("hpttl", -5, ONE, field_expiry::hpttl),
     write("hsetex", -6, ONE, field_expiry::hsetex),
@@ -165,7 +168,7 @@ pub(super) const SETS: &[Spec] = &[
     read("sismember", 3, ONE, sets::sismember),
     read("smembers", 2, ONE, sets::smembers),
     read("smismember", -3, ONE, sets::smismember),
-    write("smove", 4, TWO, sets::smove),
+    write("smove", 4, TWO, sets::smove).with(Flags::SHRINKS),
     write("spop", -2, ONE, sets::spop).with(Flags::SHRINKS),
     read("srandmember", -2, ONE, sets::srandmember),
     write("srem", -3, ONE, sets::srem).with(Flags::SHRINKS),

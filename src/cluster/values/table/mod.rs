@@ -99,7 +99,8 @@ pub enum Database {
     Wait,
 }
 
-/// The commands that a session carries out itself. A family's handler tells its subcommands apart by their word.
+/// The commands that a session carries out itself. A command with subcommands, such as CLIENT, has one variant for all
+/// of them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Own {
     Acl,
@@ -129,6 +130,7 @@ pub enum Own {
     Role,
     Script,
     Select,
+    Sentinel,
     SlowLog,
     Time,
     Unwatch,
@@ -187,6 +189,8 @@ impl Flags {
     pub const SPLITS: Self = Self(1 << 6);
     /// The command moves an element from one list to another.
     pub const MOVES: Self = Self(1 << 7);
+    /// The command changes only TTLs. It needs no room, and makes none.
+    pub const TIMES: Self = Self(1 << 27);
     /// The command waits for a sorted set, and not for a list.
     pub const POPS_MEMBERS: Self = Self(1 << 23);
     /// The command runs a script, which may name no key.
@@ -197,7 +201,7 @@ impl Flags {
     pub const SET: Self = Self(1 << 10);
     /// The command may carry a password.
     pub const SECRET: Self = Self(1 << 11);
-    /// The command may walk the table, a sector or all sessions, and so is expensive.
+    /// The command may go through the whole cluster table, a sector's keys or all sessions, and so is expensive.
     pub const WALKS: Self = Self(1 << 12);
     /// A command of the session that MULTI does not queue.
     pub const NO_MULTI: Self = Self(1 << 13);
@@ -205,6 +209,8 @@ impl Flags {
     pub const UNPAUSES: Self = Self(1 << 14);
     /// An operator's command that is not audited, because it changes nothing.
     pub const OBSERVES: Self = Self(1 << 15);
+    /// The command needs feature level 11, because a leader of an earlier release could not run it.
+    pub const LEVEL_ELEVEN: Self = Self(1 << 21);
     /// The command may use keys that it does not name.
     pub const REACHES: Self = Self(1 << 30);
     /// The command names its script by the digest.
@@ -341,4 +347,5 @@ const GROUPS: &[(&str, &[Spec])] = &[
     ("connection", server::CONNECTION),
     ("server", server::SERVER),
     ("cluster", server::CLUSTER),
+    ("sentinel", server::SENTINEL),
 ];

@@ -1,4 +1,4 @@
-//! The part of the Redis command table for transactions, connections, the server and the cluster.
+//! The part of the Redis command table for transactions, connections, the server, the cluster and Sentinel.
 
 use super::{
     AFTER_SUBCOMMAND, ALL, Class, Database, Flags, Own, Right, Spec, container, database, operator, read,
@@ -28,7 +28,9 @@ pub(super) const CONNECTION: &[Spec] = &[
 ];
 
 const CLIENT: &[Spec] = &[
+    session("client|caching", 3, Own::Client).with(Flags::NO_MULTI),
     session("client|getname", 2, Own::Client),
+    session("client|getredir", 2, Own::Client),
     session("client|help", 2, Own::Help),
     session("client|id", 2, Own::Client),
     session("client|info", 2, Own::Client),
@@ -40,6 +42,9 @@ const CLIENT: &[Spec] = &[
     session("client|reply", 3, Own::Client).with(Flags::NO_MULTI),
     session("client|setinfo", 4, Own::Client),
     session("client|setname", 3, Own::Client),
+    // Tracking asks leaders for OBJECT NEXTEXPIRY.
+    session("client|tracking", -3, Own::Client).with(Flags::NO_MULTI).with(Flags::LEVEL_ELEVEN),
+    session("client|trackinginfo", 2, Own::Client),
     operator("client|unblock", -3, Own::Client).with(Flags::WALKS),
     operator("client|unpause", 2, Own::Client).with(Flags::UNPAUSES),
 ];
@@ -118,3 +123,21 @@ const CLUSTER_SUBCOMMANDS: &[Spec] = &[
     session("cluster|shards", 2, Own::Cluster).with(Flags::WALKS),
     session("cluster|slots", 2, Own::Cluster).with(Flags::WALKS),
 ];
+
+pub(super) const SENTINEL: &[Spec] = &[container("sentinel", SENTINEL_SUBCOMMANDS)];
+
+const SENTINEL_SUBCOMMANDS: &[Spec] = &[
+    sentinel("sentinel|ckquorum", 3),
+    sentinel("sentinel|get-master-addr-by-name", 3),
+    session("sentinel|help", 2, Own::Help),
+    sentinel("sentinel|master", 3),
+    sentinel("sentinel|masters", 2),
+    sentinel("sentinel|myid", 2),
+    sentinel("sentinel|replicas", 3),
+    sentinel("sentinel|sentinels", 3),
+    sentinel("sentinel|slaves", 3),
+];
+
+const fn sentinel(name: &'static str, arity: i8) -> Spec {
+    session(name, arity, Own::Sentinel).with(Flags::WALKS).with(Flags::NO_MULTI)
+}

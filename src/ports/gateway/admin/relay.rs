@@ -72,7 +72,8 @@ impl Relay {
         })
     }
 
-    /// The request for the manager at `host`, which an invitation may name.
+    /// Encodes the HTTP request for the manager at `host`. That goes into the `Host` header, from which the manager may
+    /// take its own address for an invitation.
     fn encoded(&self, host: &str) -> Bytes {
         let Self { method, request, .. } = self;
         let headers = format!("Host: {host}\r\nContent-Length: {}\r\nAuthorization: ", request.body.len());

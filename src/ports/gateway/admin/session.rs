@@ -37,7 +37,8 @@ pub(in crate::gateway) fn session(gateway: &Gateway, request: &Request) -> Answe
     })
 }
 
-/// Shares a ticket with all servers, or asks them for one. If one knows of a logout, that is passed to all again.
+/// Sends a login ticket to all servers, or asks them for one that this server lacks. If a server replies that the
+/// ticket's user has logged out, the logout is sent to all servers again.
 pub(in crate::gateway) fn run_errand(errand: Errand) -> Answered {
     let (id, is_search, ask) = match errand {
         Errand::Share(ticket) => (ticket.id, false, Ask::OpenTicket(ticket)),

@@ -54,8 +54,9 @@ pub(super) fn post(gateway: &Gateway, now: Now, request: &Request, mut params: P
         return check(now, plan, keyspace, body, None);
     }
     ask_status(move |_, now, mut status| {
-        // A proxy sends each poll of a listener to another node, and each would deliver every message. So all nodes
-        // use the node that a manager tries first.
+        // A proxy may send each poll of a pub/sub subscription to a different node. If each of those subscribed, the
+        // client would get every message several times. So all nodes relay to one: the last node that is up, which is
+        // also the first that a manager ever dials.
         let home = status.nodes.iter().rfind(|node| node.health.is_up()).map(|node| node.node);
         status.nodes.retain(|node| !is_node || Some(node.node) == home);
         let is_here = is_node && home.is_none_or(|home| home == status.observer);
@@ -85,7 +86,7 @@ fn check(now: Now, plan: Plan, keyspace: String, body: Bytes, status: Option<Clu
 fn require(caller: &Caller, keyspace: &str, plan: &Plan) -> Result<(), Refusal> {
     plan.calls().try_for_each(|call| {
         let (name, flags) = (call.spec.name, call.spec.flags);
-        call.with_needs(keyspace, |needs| caller.require(name, needs))?;
+        session::with_needs(caller, keyspace, call, |needs| caller.require(name, needs))?;
         let script = match name {
             "script|load" => call.args.get(2),
             _ => call.args.get(1).filter(|_| flags.has(Flags::SCRIPT) && !flags.has(Flags::BY_DIGEST)),
@@ -97,7 +98,8 @@ fn require(caller: &Caller, keyspace: &str, plan: &Plan) -> Result<(), Refusal> 
     })
 }
 
-/// Writes the audit entries that a Redis session would write. A relayed request has none here.
+/// Writes the audit entries that a Redis session would write. It is called for a request that is relayed to another
+/// node, since that request has no session at this server.
 fn audit(caller: &Caller, keyspace: &str, plan: &Plan) {
     for call in plan.calls() {
         session::audit(caller, keyspace, call);

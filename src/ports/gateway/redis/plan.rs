@@ -146,7 +146,8 @@ fn obstacle(call: &Call) -> Option<&'static str> {
         | Own::Quit
         | Own::ReadOnly
         | Own::ReadWrite
-        | Own::Reset => Some(OF_CONNECTION),
+        | Own::Reset
+        | Own::Sentinel => Some(OF_CONNECTION),
         // The subcommands of CLIENT that need only a login are about the caller's own connection. The others are about
         // all clients.
         Own::Client => (call.spec.right == Right::Login).then_some(OF_CONNECTION),

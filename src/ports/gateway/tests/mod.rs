@@ -562,7 +562,7 @@ fn the_api_is_what_its_file_says() {
     let mut promised = BTreeSet::new();
     for (path, methods) in file["paths"].as_object().unwrap() {
         for (method, operation) in methods.as_object().unwrap() {
-            // These need users, so the system test `rights::console` asks them.
+            // The routes about access need users, so the system test `rights::console` covers their other responses.
             if operation["tags"][0] == "access" {
                 let target = path.replace(['{', '}'], "");
                 assert_eq!(Bench::new(ONE).ask(&head(method, &target), "").status, 409, "{method} {path}");
@@ -648,7 +648,8 @@ fn a_node_that_joined_anew_is_not_counted_for_the_one_that_it_was() {
     assert!(texts.contains(&&down.into()), "{health}");
     let rows = json_of(&mut bench, "/v1/cluster/nodes");
     assert_eq!((&rows["nodes"][0]["answers"], &rows["nodes"][1]["answers"]), (&false.into(), &true.into()));
-    // The new node is staged, which this manager refuses. The old one owns sectors and would have succeeded.
+    // Two members have this address, and `/register` must pick the new one. It then stages a join, which the mock
+    // manager refuses (500). For the old node, which has joined, it would have answered 201.
     assert_eq!(bench.ask("POST /register?key=n1&val=1 HTTP/1.1", "").status, 500);
 }
 

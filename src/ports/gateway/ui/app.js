@@ -35,7 +35,8 @@ let drawnFor = "";
  * @type {number | undefined} */
 let lastEvent;
 
-/** Views wait for this, because the user's rights decide what they offer.
+/** Sets the page up once the server has said who the user is. Views wait for this, because the user's rights decide
+ * what they offer.
  * @param {string} trouble */
 function introduce(trouble) {
   const [{ about }, main] = [known, byId("main")];
@@ -55,7 +56,8 @@ function introduce(trouble) {
   openView();
 }
 
-/** Events cost the server least, so they are polled most often, and bring the costly polls forward. */
+/** Refreshes the health and the keyspaces when there is a new event. Events are cheap to poll, so they are polled most
+ * often. */
 function noteEvents() {
   const before = lastEvent;
   lastEvent = known.events?.revision;
@@ -78,7 +80,7 @@ for (const { name, key, use } of TOOLS) {
   byId("tools").append(el("button", props, icon(name.toLowerCase()), el("span", null, name), el("kbd", null, key)));
 }
 addEventListener("keydown", useShortcut);
-// Nothing may hold up a logout.
+// Warn before unsaved drafts are lost, except at a logout, which clears `drawnFor`.
 addEventListener("beforeunload", (event) => drafts.size > 0 && drawnFor && event.preventDefault());
 watchTheme();
 watchAddress();

@@ -9,26 +9,29 @@
 //! The reads need not be simultaneous: the commit holds only if no key has changed since its read. The work of the
 //! tasks that wait in the same queue runs too, and shares the commit. After a conflict the task claims its keys at
 //! their leaders, so that it does not lose to a busy key again and again.
+//!
+//! Commands that have claimed their keys and change nothing need no transaction. They fetch each key once more, and are
+//! right if none has changed. Only then do they give up their claims.
 
 use super::ask::{Ask, KeyBatch, Ran};
 use super::errors::{CONTENDED, TOO_MANY_ROUNDS, UNEXPECTED, needs_strong, refusal};
 use super::io::{Database, DatabaseCall};
+use super::listed::Listed;
 use super::listing::Listing;
 use super::rerun::Rerun;
 use super::snapshot::{Snapshot, TrialOptions};
 use super::task::{Answers, Next, Task, TaskContext};
 use super::trial::{Tried, try_all};
 use super::work::{Name, Work};
-use crate::limits::REDIS_COMBINED_BYTES_MAX;
+use crate::limits::{REDIS_COMBINED_BYTES_MAX, REDIS_LISTED_KEYS_AT_PORT, REDIS_SCRIPT_LISTING_MS};
 use bytes::Bytes;
 use gtstore_node::limits::CLAIM_MS;
 use gtstore_protocol::limits::{REDIS_RETRY_MS, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_values::batch::{Fetched, Head, Ticket, with_events};
-use gtstore_values::call::Call;
+use gtstore_values::commands::Lack;
 use gtstore_values::reply::{Fate, Reply};
-use gtstore_values::table::Class;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
@@ -42,10 +45,14 @@ pub(super) struct Across {
     priority: Ticket,
     /// The task's age when it reached the front of its queue. Its time limit counts from then.
     began_ms: u64,
+    /// How long the task has waited for listings since then, in milliseconds.
+    listing_ms: u64,
     /// The task's age when the present attempt began.
     attempt_ms: u64,
     /// How long each fetch reserves its key against other writers, in milliseconds; 0 before the first conflict.
     claim_ms: u16,
+    /// Whether the script has come back from a leader that could not run it with its listings.
+    is_returned: bool,
 }
 
 #[derive(Debug, Default)]
@@ -65,14 +72,23 @@ enum Stage {
         replies: Vec<Reply>,
         names: Vec<Name>,
     },
+    /// The claimed keys `names` are fetched again, each guarded by its mark. The clients get `replies` if all hold.
+    Verifying {
+        replies: Vec<Reply>,
+        names: Vec<Name>,
+    },
+    /// The claims are being given up, and the clients then get these replies.
+    Releasing(Vec<Reply>),
 }
 
-/// A KEYS, SCAN or the like that a script has called, with the task that answers it.
+/// A listing that a script lacks, with the task that makes it.
 #[derive(Debug)]
 struct ScriptListing {
     database: Database,
-    call: Call,
+    lack: Lack,
     task: Box<Listing>,
+    /// The age of the script's task when the listing began.
+    began_ms: u64,
 }
 
 /// A key to fetch, with the B-tree pages of its collection that the last execution needed and did not have.
@@ -108,10 +124,18 @@ impl Across {
         Self { works: vec![work], ..Self::default() }
     }
 
+    /// The task for a script that [`Listed`] has given up.
+    pub(super) fn returned(work: Work) -> Self {
+        Self { is_returned: true, ..Self::new(work) }
+    }
+
     fn go_on(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let (own, stage) = (&self.works[0], std::mem::replace(&mut self.stage, Stage::Waiting));
         if let Stage::Listing(listing) = stage {
             return self.list(listing, answers, cx);
+        }
+        if let Stage::Releasing(replies) = stage {
+            return Ok(Next::Shared(replies));
         }
         let mut answers = answers.map_err(refusal)?;
         match stage {
@@ -135,7 +159,7 @@ impl Across {
                 self.priority = Ticket { number: cx.time().0 << 16 | cx.seed & 0xffff };
                 Ok(self.begin(cx))
             }
-            Stage::Waiting | Stage::Listing(..) => self.try_works(cx),
+            Stage::Waiting | Stage::Listing(..) | Stage::Releasing(_) => self.try_works(cx),
             Stage::Fetching(names) => {
                 let mut has_changed = false;
                 for (Name { database, key }, answer) in names.into_iter().zip(answers) {
@@ -152,6 +176,18 @@ impl Across {
                 }
                 self.try_works(cx)
             }
+            Stage::Verifying { replies, names } => {
+                for answer in answers {
+                    if answer.decoded(Fetched::decode).map_err(refusal)?.is_none() {
+                        return self.begin_again(names, cx);
+                    }
+                }
+                self.stage = Stage::Releasing(replies);
+                let release = || Head::default().commit(self.priority, None, Vec::new(), false);
+                Ok(Next::Fetch(
+                    names.iter().map(|name| Ask::batch(&name.database, &name.key, release())).collect(),
+                ))
+            }
             Stage::Committing { replies, names } => {
                 match answers.pop().ok_or(UNEXPECTED)?.ran().map_err(refusal)? {
                     Ran::Replies(_) => Ok(Next::Shared(replies)),
@@ -165,10 +201,11 @@ impl Across {
     /// Begins the first attempt, by fetching the keys that the commands name or watch.
     fn begin(&mut self, cx: &TaskContext<'_>) -> Next {
         let named = self.works.iter().flat_map(|work| work.named_keys(true));
+        let named = named.filter(|(_, key)| key.len() <= cx.key_bytes_max());
         let watched = self.works[0].watched.iter().map(|it| (&it.database, &it.key));
         let names: BTreeSet<Name> =
             named.chain(watched).map(|(database, key)| Name::new(database, key)).collect();
-        self.began_ms = cx.age_ms;
+        (self.began_ms, self.listing_ms) = (cx.age_ms, 0);
         self.begin_with(names.into_iter().take(REDIS_TRANSACTION_KEYS_MAX + 1).collect(), cx)
     }
 
@@ -185,8 +222,16 @@ impl Across {
 
     fn begin_with(&mut self, names: Vec<Name>, cx: &TaskContext<'_>) -> Next {
         self.attempt_ms = cx.age_ms;
-        let databases = self.works[0].calls.iter().map(|it| (it.database.clone(), Snapshot::default()));
-        (self.snapshots, self.options) = (databases.collect(), None);
+        // Listings that have taken long are kept, because no claim would outlast their repetition.
+        match self.listing_ms > u64::from(CLAIM_MS.1 / 2) {
+            true => self.snapshots.values_mut().for_each(Snapshot::forget_keys),
+            false => {
+                let databases =
+                    self.works[0].calls.iter().map(|it| (it.database.clone(), Snapshot::default()));
+                self.snapshots = databases.collect();
+            }
+        }
+        self.options = None;
         self.fetch(names.into_iter().map(|name| Wanted { name, pages: Vec::new() }).collect())
     }
 
@@ -211,7 +256,9 @@ impl Across {
     ) -> Result<Next, Reply> {
         match listing.task.step(answers, cx)? {
             Next::Done(reply) => {
-                self.snapshots.entry(listing.database).or_default().add_listing(listing.call, reply);
+                let listings = &mut self.snapshots.entry(listing.database).or_default().listings;
+                listings.add(listing.lack, &reply, cx.sectors());
+                self.listing_ms += cx.age_ms - listing.began_ms;
                 self.try_works(cx)
             }
             next => {
@@ -249,20 +296,30 @@ impl Across {
                     .into_iter()
                     .map(|(key, pages)| Wanted { name: Name { database: database.clone(), key }, pages }),
             );
-            listing = listing.or(notes.wanted_listing.take().map(|call| (database.clone(), call)));
+            listing = listing.or(notes.wanted_listing.take().map(|lack| (database.clone(), lack)));
+        }
+        if keys + wanted.len() > REDIS_LISTED_KEYS_AT_PORT
+            && let Some(task) = self.hand_to_leader(cx)
+        {
+            return Ok(Next::Become(Box::new(task)));
         }
         match listing {
             None if wanted.is_empty() => self.commit(tried, cx),
             _ if self.is_late(cx) => Err(if self.claim_ms > 0 { CONTENDED } else { TOO_MANY_ROUNDS }),
-            Some((database, call))
-                if wanted.is_empty()
-                    && let Class::Database(whole) = call.spec.class =>
-            {
-                let task = Box::new(Listing::new(database.clone(), whole, &call.args)?);
-                self.list(ScriptListing { database, call, task }, Ok(Vec::new()), cx)
+            Some((database, lack)) if wanted.is_empty() => {
+                let task = Box::new(Listing::for_script(database.clone(), lack.clone()));
+                self.list(ScriptListing { database, lack, task, began_ms: cx.age_ms }, Ok(Vec::new()), cx)
             }
             Some(_) | None => Ok(self.fetch(wanted)),
         }
+    }
+
+    /// The task that has the leader run this task's own script, if that has listed keys and one leader has them all.
+    fn hand_to_leader(&mut self, cx: &TaskContext<'_>) -> Option<Listed> {
+        let database =
+            Listed::database_of(&self.works[0], cx).filter(|_| !self.is_returned && self.claim_ms == 0)?;
+        let listings = &mut self.snapshots.get_mut(&database).filter(|it| !it.listings.is_empty())?.listings;
+        Some(Listed::new(database, self.works.swap_remove(0), std::mem::take(listings)))
     }
 
     fn commit(
@@ -270,6 +327,11 @@ impl Across {
         Tried { replies, mut notes, grows }: Tried,
         cx: &TaskContext<'_>,
     ) -> Result<Next, Reply> {
+        if self.claim_ms > 0
+            && notes.values().flat_map(|it| it.used.values()).all(|used| used.change.is_none())
+        {
+            return Ok(self.verify(replies));
+        }
         let (watched, mut batches) = (self.works[0].guards(), Vec::new());
         let skips_reads = cx.local.node.is_planted(Mutant::GuardOnlyChanges);
         for (database, snapshot) in &self.snapshots {
@@ -302,12 +364,32 @@ impl Across {
         match Ask::atomic(batches, cx) {
             Ok(commit) => {
                 // Another attempt would fetch the keys again.
-                self.snapshots.clear();
+                self.snapshots.values_mut().for_each(Snapshot::forget_keys);
                 self.stage = Stage::Committing { replies, names };
                 Ok(Next::Ask(vec![commit]))
             }
             Err(reason) => self.give_up(reason, cx),
         }
+    }
+
+    /// Checks that no key has changed since it was fetched, and renews the claims. A commit would end them, and the
+    /// next attempt would then meet new writers again.
+    fn verify(&mut self, replies: Vec<Reply>) -> Next {
+        let watched = self.works[0].guards();
+        let marks = self.snapshots.iter().flat_map(|(database, snapshot)| {
+            snapshot.marks().map(move |(key, mark)| (Name::new(database, key), mark))
+        });
+        let ask = |(name, mark): (Name, _)| {
+            let head = Head { guard: Some(*watched.get(&name).unwrap_or(&mark)), ..Head::default() };
+            (
+                Ask::batch(&name.database, &name.key, head.fetch(self.priority, self.claim_ms, Vec::new())),
+                name,
+            )
+        };
+        let (asks, names) = marks.map(ask).unzip();
+        self.snapshots.values_mut().for_each(Snapshot::forget_keys);
+        self.stage = Stage::Verifying { replies, names };
+        Next::Fetch(asks)
     }
 
     /// Fails, unless the commands were too large for a transaction and can be sent to a single leader instead. A leader
@@ -322,6 +404,6 @@ impl Across {
     }
 
     fn is_late(&self, cx: &TaskContext<'_>) -> bool {
-        cx.age_ms >= self.began_ms + REDIS_RETRY_MS
+        cx.age_ms >= self.began_ms + REDIS_RETRY_MS + self.listing_ms.min(REDIS_SCRIPT_LISTING_MS)
     }
 }

@@ -215,7 +215,7 @@ impl Batches {
         batched.chain(waiting).chain(self.ended.iter().map(|ended| &ended.submission))
     }
 
-    /// Checks the batches against each other, and against the owners of all flights.
+    /// Checks that the batches are consistent with each other, and with the requests in flight to the local node.
     pub(super) fn check_invariants(&self, flights: &Flights) -> Result<(), String> {
         let mut flights_of = vec![0; self.in_flight.capacity()];
         for owner in flights.owners() {
@@ -332,7 +332,7 @@ fn first_run(
     let (id, _) = table.keyspace(database.keyspace()).filter(|(id, _)| id.is_strong())?;
     let copies = table.copies_of(id);
     let terms = Terms { key_bytes_max: table.profile.key_bytes_max(), knows_time };
-    let group_of = |slot| local.node.group_of(sector_of_slot(slot, table.sectors.len()), copies);
+    let group_of = |slot| local.node.group_of((id, sector_of_slot(slot, table.sectors.len())), copies);
     let run = commands.run(terms, group_of)?;
     Some(RoutedRun { route: Route { keyspace: id, group: run.group, writes: run.writes }, run })
 }

@@ -67,7 +67,8 @@ impl Eventual {
             self.stage = Stage::Waiting;
             return Ok(Next::Queue(self.database.clone(), key.clone()));
         }
-        let keys: BTreeSet<Key> = self.call.keys().filter(|_| needs_values).cloned().collect();
+        let is_read = |key: &&Key| needs_values && key.len() <= cx.key_bytes_max();
+        let keys: BTreeSet<Key> = self.call.keys().filter(is_read).cloned().collect();
         let is_of_one_copy = self.is_stale && access == Access::Read;
         let asks =
             keys.iter().map(|key| Ask::new(&self.database, key, What::Get { is_of_one_copy })).collect();

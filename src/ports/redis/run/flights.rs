@@ -12,7 +12,7 @@ use super::invariants::ensure;
 use super::io::{Database, Local, Options};
 use crate::local::{self, Attempts};
 use gtstore_protocol::limits::{LARGE_IN_FLIGHT_BYTES_MAX, VALUE_BYTES_MAX};
-use gtstore_protocol::ring::{Durability, Table};
+use gtstore_protocol::ring::{Durability, Placement, Table};
 use gtstore_protocol::types::{Instant, KeyspaceId, RequestId, Stamp};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{DataRequest, Rejection, Terms};
@@ -36,6 +36,8 @@ pub(super) struct Flights {
     client: local::Client,
     /// The durability of the numbered databases that this node creates.
     durability: Durability,
+    /// Their placement.
+    placement: Placement,
     flights: Slab<Flight>,
     unsent: Vec<usize>,
     /// Large requests that wait for other large ones to end, so that the links between nodes are not overfilled.
@@ -94,6 +96,7 @@ impl Flights {
         Self {
             client: local::Client::new(options.id),
             durability: options.durability,
+            placement: options.placement,
             flights: Slab::new(),
             unsent: Vec::new(),
             held_back: VecDeque::new(),
@@ -245,7 +248,8 @@ impl Flights {
         let mut find = |database: &Database| {
             let found = table.keyspace(database.keyspace()).map(|(id, _)| id);
             if found.is_none() && matches!(database, Database::Numbered(_)) {
-                let create = LocalRequest::Keyspace(database.keyspace().to_owned(), self.durability);
+                let create =
+                    LocalRequest::Keyspace(database.keyspace().to_owned(), self.durability, self.placement);
                 self.others.extend((!self.others.contains(&create)).then_some(create));
             }
             found.ok_or(Rejection::UnknownKeyspace)
@@ -337,7 +341,11 @@ mod tests {
                 (Table::new(ClusterId(1), 1, 1), KeyspaceSettings::strong(1, Durability::Os));
             let ids =
                 ["redis-0", "redis-1", "redis-2"].map(|name| table.create_keyspace(name, settings).unwrap());
-            let mut flights = Flights::new(Options { id: ClientId(1), durability: Durability::Os });
+            let mut flights = Flights::new(Options {
+                id: ClientId(1),
+                durability: Durability::Os,
+                placement: Placement::Spread,
+            });
             let what =
                 What::Command { encoded: "".into(), writes: true, others: vec![Database::Numbered(1)] };
             flights.start(
@@ -354,14 +362,22 @@ mod tests {
 
     #[test]
     fn no_request_is_taken_for_one_of_a_watch_however_many_were_sent() {
-        let mut flights = Flights::new(Options { id: ClientId(1), durability: Durability::Os });
+        let mut flights = Flights::new(Options {
+            id: ClientId(1),
+            durability: Durability::Os,
+            placement: Placement::Spread,
+        });
         flights.sends = (1 << 31) - 2;
         assert!((0..4).all(|_| !crate::watch::Watches::owns(flights.next_id(0))));
     }
 
     #[test]
     fn a_lost_flight_or_a_wrong_sum_breaks_an_invariant() {
-        let mut flights = Flights::new(Options { id: ClientId(1), durability: Durability::Os });
+        let mut flights = Flights::new(Options {
+            id: ClientId(1),
+            durability: Durability::Os,
+            placement: Placement::Spread,
+        });
         let what = What::Reserved { encoded: vec![0; VALUE_BYTES_MAX + 1].into(), writes: true };
         flights.start(Ask { database: Database::Numbered(0), key: Key::new(), what }, Owner::Batch(0));
         assert_eq!(flights.check_invariants(), Ok(()));

@@ -4,7 +4,7 @@ use crate::limits::REDIS_REPLACED_KEYS_MIN;
 use bytes::Bytes;
 use gtstore_access::Caller;
 use gtstore_node::Node;
-use gtstore_protocol::ring::{Durability, Table};
+use gtstore_protocol::ring::{Durability, Placement, Table};
 use gtstore_protocol::types::{ClientId, ConnId, KeyspaceId, NodeId, Now, WallMs};
 use gtstore_protocol::wire::hello::Server;
 use gtstore_values::DATABASE_NAMES;
@@ -25,6 +25,8 @@ pub struct Options {
     pub id: ClientId,
     /// The durability of the numbered databases that this node creates.
     pub durability: Durability,
+    /// Their placement.
+    pub placement: Placement,
 }
 
 /// What the local node knows now.
@@ -148,8 +150,9 @@ pub enum Outcome {
     Watched(Vec<Watched>),
     /// The job's commands, and the replies to at least the first. The others have not run, and need another job.
     Commands(Box<Commands>, Replies),
-    /// The outcome of a command that may have consumed more than its reply holds. No reply can say so, and an error
-    /// would lose what it does hold. So the session closes the connection behind it.
+    /// The outcome of a command that may have consumed more data than its reply holds, such as an XREADGROUP whose
+    /// result is unknown for one stream. RESP cannot mark a reply as incomplete, and an error would lose the data that
+    /// the reply does hold. So the session sends the reply, and then closes the connection.
     Last(Box<Outcome>),
 }
 

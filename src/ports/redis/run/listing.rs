@@ -21,11 +21,10 @@ use gtstore_protocol::wire::client::{DataResult, Rejection};
 use gtstore_protocol::wire::local::{Flushed, KeyPage, ListedKey};
 use gtstore_protocol::wire::peer::Position;
 use gtstore_values::batch::Head;
-use gtstore_values::call::Call;
 use gtstore_values::commands::scan::Scan;
-use gtstore_values::commands::{Kind, glob, reply_too_large};
+use gtstore_values::commands::{Kind, Lack, glob, reply_too_large};
 use gtstore_values::reply::Reply;
-use gtstore_values::table::{Class, Database as Whole};
+use gtstore_values::table::Database as Whole;
 
 /// RANDOMKEY chooses among this many keys that follow a random position.
 const CANDIDATES: u16 = 16;
@@ -37,7 +36,8 @@ pub(super) struct Listing {
     stage: Stage,
     /// Where the next page begins; `None` after the last page.
     next: Option<Position>,
-    pages: usize,
+    /// How many more pages a SCAN may take.
+    pages_left: usize,
     /// How many keys the pages have had so far.
     listed: usize,
     /// How many keys have been found to exist and match.
@@ -140,24 +140,31 @@ impl Listing {
             }
             (Whole::Keys | Whole::Flush | Whole::FlushAll | Whole::Wait, _) => return Err(Reply::SYNTAX),
         };
-        Ok(Self {
+        Ok(Self::towards(database, goal))
+    }
+
+    /// The listing that a script lacks.
+    pub(super) fn for_script(database: Database, lack: Lack) -> Self {
+        let goal = match lack {
+            Lack::Size => Goal::Size,
+            Lack::Scan(scan) => Goal::Scan(scan),
+        };
+        Self { pages_left: usize::MAX, ..Self::towards(database, goal) }
+    }
+
+    fn towards(database: Database, goal: Goal) -> Self {
+        Self {
             database,
             goal,
             stage: Stage::New,
             next: None,
-            pages: 0,
+            pages_left: SCAN_PAGES_MAX,
             listed: 0,
             found: 0,
             names: Vec::new(),
             bytes: 0,
             listed_before: Some(0),
-        })
-    }
-
-    /// The error for a malformed command, which does not depend on the database.
-    pub(super) fn syntax_error(call: &Call) -> Option<Reply> {
-        let Class::Database(command) = call.spec.class else { return None };
-        Self::new(Database::Numbered(0), command, &call.args).err()
+        }
     }
 
     fn begin(&mut self, cx: &TaskContext<'_>) -> Result<Next, Reply> {
@@ -189,7 +196,8 @@ impl Listing {
     }
 
     fn take_page(&mut self, page: KeyPage, cx: &TaskContext<'_>) -> Result<Next, Reply> {
-        (self.next, self.pages, self.listed) = (page.next, self.pages + 1, self.listed + page.keys.len());
+        (self.next, self.listed) = (page.next, self.listed + page.keys.len());
+        self.pages_left = self.pages_left.saturating_sub(1);
         if !matches!(self.goal, Goal::Flush { .. }) {
             return self.filter_page(page.keys.into_iter(), Vec::new(), cx);
         }
@@ -272,7 +280,7 @@ impl Listing {
     /// Asks for the next page, or ends.
     fn go_on(&mut self, cx: &TaskContext<'_>) -> Next {
         let is_enough = match &self.goal {
-            Goal::Scan(scan) => self.listed >= scan.count || self.pages >= SCAN_PAGES_MAX,
+            Goal::Scan(scan) => self.listed >= scan.count || self.pages_left == 0,
             Goal::Random { .. } => self.found > 0,
             Goal::Keys(_) | Goal::Size | Goal::Flush { .. } => false,
         };

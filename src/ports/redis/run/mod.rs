@@ -17,6 +17,7 @@
 //! | `multi` | MULTI, MSET and the like: a batch for each key, in one transaction |
 //! | `across` | scripts, and commands that combine keys: read, run here, and commit if nothing has changed |
 //! | `snapshot`, `trial` | the keys and pages that `across` has fetched; running commands on them |
+//! | `listed` | a script that uses many listed keys, as a run with its listings |
 //! | `rerun` | commands that are too large for `across`, as a run again |
 //! | `scripts` | the stored texts of scripts |
 //! | `pop`, `look`, `shift` | an attempt at a blocking pop; whether an attempt is worthwhile; LMOVE |
@@ -39,6 +40,7 @@ mod flights;
 mod general;
 mod invariants;
 mod io;
+mod listed;
 mod listing;
 mod look;
 mod multi;
@@ -393,7 +395,7 @@ impl Runner {
         self.batches.push(submission);
     }
 
-    /// Begins the requests of a task's step, `window` at a time.
+    /// Starts the requests that a task has just asked for. At most `window` of them are in flight at once.
     fn ask(&mut self, id: usize, asks: Vec<Ask>, window: usize) {
         let is_crowded = self.is_crowded_out(id);
         let running = &mut self.tasks[id];
@@ -430,6 +432,8 @@ impl Runner {
         running.may_have_written |= matches!(answer, Ok(Answer::Run(Some(_))));
         match answer {
             _ if running.failure.is_some() => {}
+            // The leader has bounded the replies of a run, and has applied its commands.
+            Ok(answer @ Answer::Run(_)) => running.answers[place] = Some(answer),
             Ok(_) if running.bytes > self.budget.per_request(REDIS_REPLY_BYTES_MAX) => {
                 running.failure = Some(Rejection::TransactionTooLarge);
             }
@@ -438,14 +442,16 @@ impl Runner {
             Err(reason) => running.failure = Some(reason),
         }
         if running.failure.is_some() && running.bytes > 0 {
-            // The remaining answers may take long, and these are of no use any more.
+            // A request has failed, so the answers so far are useless. Free them now, since the remaining ones may take
+            // long to arrive.
             running.answers.fill_with(|| None);
             self.gathered_bytes -= std::mem::take(&mut running.bytes);
         }
         self.send_more(id, 1);
     }
 
-    /// Whether a task must not wait with the values that it has read, because the other tasks hold too much.
+    /// Whether a task must be refused as overload, because it holds large values while the other tasks already exceed
+    /// the memory cap for values. A task that may have written is never refused.
     fn is_crowded_out(&self, id: usize) -> bool {
         let Running { bytes, earlier_bytes, may_have_written, .. } = self.tasks[id];
         let own = bytes + earlier_bytes;

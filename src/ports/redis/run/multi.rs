@@ -122,6 +122,10 @@ impl Multi {
         if self.work.is_flushed(cx) {
             return Ok(Next::Done(Reply::NilArray));
         }
+        // No leader takes a key that is too long. On a snapshot it is absent.
+        if self.work.calls.iter().flat_map(|it| it.call.keys()).any(|key| key.len() > cx.key_bytes_max()) {
+            return Ok(self.read_first());
+        }
         if way == Way::Apart
             && let Some(task) = StreamByStream::of(&self.work)
         {

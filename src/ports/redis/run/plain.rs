@@ -29,6 +29,9 @@ impl Task for Plain {
         if matches!(answers, Err(Rejection::WrongKind)) {
             return Ok(Next::Become(Box::new(Multi::new(Work::of(database.clone(), call.clone())))));
         }
+        if matches!(answers, Err(Rejection::KeyTooLong { .. })) && call.spec.flags.has(Flags::GET) {
+            return Ok(Next::Done(Reply::Nil));
+        }
         let Some(Answer::Data(result)) = answers.map_err(refusal)?.pop() else {
             return Ok(match &call.args[..] {
                 _ if cx.local.is_eventual(database) => {

@@ -106,7 +106,8 @@ impl Scripts {
         asks.map(Next::Fetch)
     }
 
-    /// Takes the index of each database, and sends the requests for the texts.
+    /// Sends the requests that store, read or delete the scripts' texts, or answers SCRIPT EXISTS. `indexes` has, for
+    /// each database, the digests of the scripts that it stores.
     fn work(&mut self, databases: &[Database], indexes: &[Reply]) -> Result<Next, Reply> {
         let stored = || {
             databases

@@ -105,7 +105,8 @@ impl Shift {
         ])?;
         let head = Head { time: Some(cx.time()), ..Head::default() };
         let (database, mut push) = (&self.database, head.insist(&push, None));
-        // The push adds only what the pop removes, so it needs no room.
+        // The push adds only the element that the pop removes, so it is allowed even if the disk or the keyspace is
+        // full.
         if let Action::Redis { grows, .. } = &mut push {
             *grows = false;
         }

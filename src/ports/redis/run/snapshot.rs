@@ -5,16 +5,17 @@
 //! is repeated once the missing data has been fetched. So a round trip is needed only for reads that depend on earlier
 //! reads, and not for each key.
 
-use super::listing::Listing;
+use super::io::Database;
+use super::task::TaskContext;
 use bytes::Bytes;
 use gtstore_protocol::types::{Key, WallMs};
+use gtstore_protocol::wire::peer::Publication;
 use gtstore_values::batch::{Change, FETCHED_PAGES_MAX, Fetched, Mark, PageCopy, Reprieve, Seen};
-use gtstore_values::call::Call;
-use gtstore_values::commands::{Stored, Surroundings, View};
+use gtstore_values::commands::{Lack, Lister, Listings, Stored, Surroundings, View};
 use gtstore_values::events::{Event, Journal};
 use gtstore_values::pages::{Page, PageCache, PageName, Pages, collection_id, owner_of};
-use gtstore_values::reply::Reply;
 use gtstore_values::scripts::Interpreter;
+use gtstore_values::step::StepLimits;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
@@ -23,8 +24,7 @@ use twox_hash::XxHash3_64;
 #[derive(Debug, Default)]
 pub(super) struct Snapshot {
     keys: BTreeMap<Key, FetchedKey>,
-    /// The replies to commands that list keys, by their words.
-    listings: BTreeMap<Vec<Bytes>, Reply>,
+    pub(super) listings: Listings,
 }
 
 #[derive(Debug)]
@@ -47,10 +47,13 @@ pub(super) struct TrialOptions {
 /// One execution of commands on a snapshot. Their changes are noted, and the snapshot stays as it is.
 #[derive(Debug)]
 pub(super) struct Trial<'a> {
+    database: &'a Database,
     snapshot: &'a Snapshot,
     options: TrialOptions,
-    scripts: &'a Interpreter,
+    cx: &'a TaskContext<'a>,
     collections_made: Cell<u64>,
+    /// Whether the changes of some client's commands have been kept.
+    has_changes: Cell<bool>,
     notes: RefCell<Notes>,
 }
 
@@ -59,7 +62,7 @@ pub(super) struct Trial<'a> {
 pub(super) struct Notes {
     /// The keys that must be fetched, each with the B-tree pages that are needed of its collection.
     pub(super) wanted: BTreeMap<Key, Vec<Bytes>>,
-    pub(super) wanted_listing: Option<Call>,
+    pub(super) wanted_listing: Option<Lack>,
     pub(super) used: BTreeMap<Key, Used>,
 }
 
@@ -85,8 +88,9 @@ impl Snapshot {
         has_changed
     }
 
-    pub(super) fn add_listing(&mut self, call: Call, reply: Reply) {
-        self.listings.insert(call.args, reply);
+    /// Drops the keys and their pages, and keeps the listings.
+    pub(super) fn forget_keys(&mut self) {
+        self.keys.clear();
     }
 
     /// Each key with the version and expiry that it had when it was fetched.
@@ -99,13 +103,26 @@ impl Snapshot {
         let bytes = |FetchedKey { seen, pages }: &FetchedKey| -> usize {
             seen.stored.iter().map(|it| &it.bytes).chain(pages.values().flatten()).map(Bytes::len).sum()
         };
-        self.keys.values().map(bytes).chain(self.listings.values().map(Reply::weight)).sum()
+        self.keys.values().map(bytes).sum::<usize>() + self.listings.bytes()
     }
 }
 
 impl<'a> Trial<'a> {
-    pub(super) fn new(snapshot: &'a Snapshot, options: TrialOptions, scripts: &'a Interpreter) -> Self {
-        Self { snapshot, options, scripts, collections_made: Cell::new(0), notes: RefCell::default() }
+    pub(super) fn new(
+        database: &'a Database,
+        snapshot: &'a Snapshot,
+        options: TrialOptions,
+        cx: &'a TaskContext<'a>,
+    ) -> Self {
+        Self {
+            database,
+            snapshot,
+            options,
+            cx,
+            collections_made: Cell::new(0),
+            has_changes: Cell::new(false),
+            notes: RefCell::default(),
+        }
     }
 
     /// Records the changes that one client's commands have made in `view`, so that later clients' commands see them.
@@ -114,6 +131,7 @@ impl<'a> Trial<'a> {
         for (key, stored) in view.take_changes() {
             let used = used.entry(key).or_default();
             used.change = Some(used.reprieve.revoke(stored));
+            self.has_changes.set(true);
         }
     }
 
@@ -141,6 +159,9 @@ impl<'a> Trial<'a> {
 
 impl Surroundings for Trial<'_> {
     fn fetch(&self, key: &Bytes) -> Option<Option<Stored>> {
+        if key.len() > self.cx.key_bytes_max() {
+            return Some(None);
+        }
         let (notes, fetched) = (&mut *self.notes.borrow_mut(), self.snapshot.keys.get(key));
         if fetched.is_none() {
             notes.wanted.entry(key.clone()).or_default();
@@ -151,16 +172,36 @@ impl Surroundings for Trial<'_> {
         Some(stored)
     }
 
-    fn list(&self, call: &Call) -> Option<Reply> {
-        let known = self.snapshot.listings.get(&call.args).cloned().or_else(|| Listing::syntax_error(call));
-        Some(known.unwrap_or_else(|| {
-            self.notes.borrow_mut().wanted_listing.get_or_insert_with(|| call.clone());
-            Reply::fixed_error("ERR the keys have not been listed yet")
-        }))
+    /// A listing lacks what other clients have changed in this trial. So a script that needs one is then left for the
+    /// next commit.
+    fn lister(&self) -> Option<&dyn Lister> {
+        if self.has_changes.get() { None } else { Some(self) }
     }
 
     fn interpreter(&self) -> Option<&Interpreter> {
-        Some(self.scripts)
+        Some(self.cx.scripts)
+    }
+
+    fn may_be_heard(&self, message: &Publication) -> bool {
+        self.cx.local.node.may_be_heard(message)
+    }
+
+    fn write_quorum(&self) -> u8 {
+        self.cx.write_quorum(self.database)
+    }
+}
+
+impl Lister for Trial<'_> {
+    fn listings(&self) -> &Listings {
+        &self.snapshot.listings
+    }
+
+    fn want(&self, lack: Lack) {
+        self.notes.borrow_mut().wanted_listing.get_or_insert(lack);
+    }
+
+    fn sectors(&self) -> usize {
+        self.cx.sectors()
     }
 }
 
@@ -189,5 +230,9 @@ impl Pages for Trial<'_> {
 
     fn page_bytes(&self) -> usize {
         self.options.page_bytes
+    }
+
+    fn limits(&self) -> StepLimits {
+        StepLimits::short(self.cx.local.table.map(|table| table.level).unwrap_or_default())
     }
 }

@@ -79,8 +79,9 @@ impl Task for StreamByStream {
         match reply {
             Ok(Some(Reply::Keyed(entries))) => self.delivered.extend(entries),
             Ok(Some(error @ Reply::Error(_))) | Err(error) => {
-                // An error in place of the earlier streams' entries would lose them. But if this stream may have
-                // delivered entries too, the client must not take the reply for complete.
+                // Reply with the earlier streams' entries, if there are any, since an error would lose them. If this
+                // stream may have delivered entries too, also close the connection, so that the client does not assume
+                // that the reply is complete.
                 let end = if error.fate() == Some(Fate::Unknown) { Next::Last } else { Next::Done };
                 return self.take_entries().map(end).ok_or(error);
             }

@@ -67,7 +67,7 @@ pub(super) enum Next {
     Watched(Vec<Watched>),
 }
 
-/// What a step may look at.
+/// What [`Task::step`] gets besides its answers: the local node's state, the Lua interpreter, randomness and time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TaskContext<'a> {
     pub(super) local: Local<'a>,
@@ -79,6 +79,11 @@ pub(super) struct TaskContext<'a> {
 }
 
 impl TaskContext<'_> {
+    /// The cluster's number of sectors.
+    pub(super) fn sectors(&self) -> usize {
+        self.local.table.map_or(1, |table| table.sectors.len())
+    }
+
     /// Lowers a cap on the task's memory to suit the node's budget.
     pub(super) fn cap(&self, bytes_max: usize) -> usize {
         self.local.node.budget().per_request(bytes_max)
@@ -102,12 +107,23 @@ impl TaskContext<'_> {
         self.limits(database).string_bytes_max(self.profile())
     }
 
+    /// The most bytes that a key may have. A longer key cannot exist, so a read of it is a miss.
+    pub(super) fn key_bytes_max(&self) -> usize {
+        self.profile().key_bytes_max()
+    }
+
     pub(super) fn limits(&self, database: &Database) -> KeyspaceLimits {
         self.local.table.map_or(KeyspaceLimits::DEFAULT, |table| table.limits_named(database.keyspace()))
     }
 
     fn profile(&self) -> Profile {
         self.local.table.map_or(Profile::Default, |table| table.profile)
+    }
+
+    /// How many copies every acknowledged write to a database has.
+    pub(super) fn write_quorum(&self, database: &Database) -> u8 {
+        let majority = || self.local.table.map_or(1, |table| table.usual_n() / 2 + 1);
+        self.settings(database).map_or_else(majority, |settings| settings.w)
     }
 
     /// The settings of a database whose keyspace exists.

@@ -8,7 +8,9 @@ use gtstore_node::Node;
 use gtstore_node::io::{Input, Output};
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::{Durability, KeyspaceSettings, Member, MemberState, Sector, Slot, Table};
+use gtstore_protocol::ring::{
+    Durability, KeyspaceSettings, Member, MemberState, Placement, Sector, Slot, Table,
+};
 use gtstore_protocol::types::{ClientId, ClusterId, ConnId, DiskUuid, Epoch, NodeId, Now, WallMs};
 use gtstore_protocol::wire::client::{ClientReply, Provenance};
 use gtstore_protocol::wire::encode_table;
@@ -38,7 +40,11 @@ impl Stage {
     fn within(budget: Budget) -> Self {
         let mut disk = SimDisk::default();
         let mut stage = Self {
-            runner: Runner::new(Options { id: ClientId(1 << 64), durability: Durability::Os }),
+            runner: Runner::new(Options {
+                id: ClientId(1 << 64),
+                durability: Durability::Os,
+                placement: Placement::Spread,
+            }),
             node: Node::open(
                 &mut disk,
                 gtstore_node::Options { budget, cache_bytes: 32 << 20, ..node_options() },
@@ -169,6 +175,7 @@ fn node_options() -> gtstore_node::Options {
         scrub_bytes_per_second: 0,
         classes: gtstore_values::events::Classes::default(),
         page_bytes: gtstore_values::limits::PAGE_BYTES,
+        step_bytes: gtstore_protocol::limits::STEP_BYTES_MAX,
         runs_scripts: true,
         script_clock: None,
         hint_bytes_max: 4096,
@@ -348,6 +355,10 @@ fn a_corrupted_state_breaks_an_invariant() {
     assert_breaks("the keys that have a queue differ", |runner| first(runner).queued_at = None);
     assert_breaks("which is not in flight", |runner| runner.batches = Batches::default());
     assert_breaks("has 0 flights", |runner| {
-        runner.flights = Flights::new(Options { id: ClientId(1), durability: Durability::Os });
+        runner.flights = Flights::new(Options {
+            id: ClientId(1),
+            durability: Durability::Os,
+            placement: Placement::Spread,
+        });
     });
 }

@@ -1,12 +1,14 @@
 //! Runs the commands of several clients, one client after the other, on a snapshot of their keys. Such a *trial* writes
 //! nothing: it yields the replies, the changes to commit, and the keys and pages that the snapshot lacks.
 
+use super::errors::refusal;
 use super::io::Database;
 use super::snapshot::{Notes, Snapshot, Trial, TrialOptions};
 use super::task::TaskContext;
 use super::work::{CappedReply, Work};
 use crate::limits::REDIS_SHARED_STEPS;
 use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::wire::client::Rejection;
 use gtstore_values::commands::{View, reply_too_large};
 use gtstore_values::pages::PageCache;
 use gtstore_values::reply::Reply;
@@ -31,7 +33,7 @@ pub(super) fn try_all(
     cx: &TaskContext<'_>,
 ) -> Tried {
     let trials: Vec<_> =
-        snapshots.values().map(|snapshot| Trial::new(snapshot, options, cx.scripts)).collect();
+        snapshots.iter().map(|(database, snapshot)| Trial::new(database, snapshot, options, cx)).collect();
     let page_caches: Vec<_> =
         trials.iter().map(|trial| PageCache::new(trial).keeping_events(options.notifies)).collect();
     let (mut replies, mut steps, mut grows) = (Vec::new(), 0, false);
@@ -44,7 +46,7 @@ pub(super) fn try_all(
         let mut views: BTreeMap<&Database, View<'_>> =
             snapshots.keys().zip(trials.iter().zip(&page_caches)).map(view).collect();
         let marks: Vec<_> = page_caches.iter().map(PageCache::mark).collect();
-        let ran = try_one(work, &mut views);
+        let ran = try_one(work, &mut views).and_then(|reply| check_keys(&views, cx).map(|()| reply));
         steps += views.values().map(|view| view.work().steps()).sum::<usize>();
         if ran.is_err() && at > 1 {
             // The limit may have been used up by earlier clients' commands, so undo these and leave them for later.
@@ -80,4 +82,13 @@ fn try_one(work: &Work, views: &mut BTreeMap<&Database, View<'_>>) -> Result<Rep
     let CappedReply { reply, is_whole } = work.reply(replies);
     let over_limit = views.values().find_map(View::over_limit).cloned().or((!is_whole).then(reply_too_large));
     over_limit.filter(|_| work.writes() || work.reaches()).map_or(Ok(reply), Err)
+}
+
+/// Refuses commands that have written a key which is too long to be stored.
+fn check_keys(views: &BTreeMap<&Database, View<'_>>, cx: &TaskContext<'_>) -> Result<(), Reply> {
+    let max = cx.key_bytes_max();
+    match views.values().flat_map(|view| view.written()).any(|(key, _)| key.len() > max) {
+        true => Err(refusal(Rejection::KeyTooLong { max: max as u32 })),
+        false => Ok(()),
+    }
 }

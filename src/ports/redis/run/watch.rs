@@ -7,7 +7,7 @@ use super::task::{Answers, Next, Task, TaskContext};
 use gtstore_protocol::types::{Key, KeyspaceId};
 use gtstore_values::batch::Head;
 use gtstore_values::call::Call;
-use gtstore_values::commands::integer;
+use gtstore_values::commands::wait;
 use gtstore_values::reply::Reply;
 
 /// The task for WATCH.
@@ -20,7 +20,7 @@ pub(super) struct WatchKeys {
     keyspace: Option<KeyspaceId>,
 }
 
-/// The task for WAIT. A write is acknowledged only once W replicas have it, so there is nothing to wait for.
+/// The task for WAIT.
 #[derive(Debug)]
 pub(super) struct Wait {
     pub(super) database: Database,
@@ -55,14 +55,6 @@ impl Task for WatchKeys {
 
 impl Task for Wait {
     fn step(&mut self, _: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
-        integer(&self.call.args[1])?;
-        match integer(&self.call.args[2]) {
-            Ok(0..) => {}
-            Ok(_) => return Err(Reply::fixed_error("ERR timeout is negative")),
-            Err(_) => return Err(Reply::fixed_error("ERR timeout is not an integer or out of range")),
-        }
-        let majority = || cx.local.table.map_or(1, |table| table.usual_n() / 2 + 1);
-        let copies = cx.settings(&self.database).map_or_else(majority, |settings| settings.w);
-        Ok(Next::Done(Reply::Integer(i64::from(copies) - 1)))
+        wait(&self.call.args, cx.write_quorum(&self.database)).map(Next::Done)
     }
 }

@@ -120,7 +120,8 @@ impl Work {
             .collect()
     }
 
-    /// The step that waits for the cluster's time, if the work may set a TTL and that time is not known.
+    /// If these commands may set a TTL and the cluster's time is not known yet, returns what the task must do to wait
+    /// for that time.
     ///
     /// A cluster seldom measures its time until it has a strong keyspace. So a missing database is created first, by a
     /// read of any key.

@@ -11,21 +11,43 @@ use gtstore_access::{Caller, Keys, Need, Refusal, Role};
 use gtstore_protocol::wire::hello::Login;
 use gtstore_values::call::Call;
 use gtstore_values::reply::{Fate, Reply};
-use gtstore_values::table::{Flags, Right};
+use gtstore_values::table::{Flags, Own, Right};
 
 /// Whether a command may run. This check is not audited.
 pub(super) fn allows(caller: Option<&Caller>, database: &Database, call: &Call) -> bool {
     caller.is_none_or(|caller| {
-        call.with_needs(database.keyspace(), |needs| needs.iter().all(|&need| caller.meets(need)))
+        with_needs(caller, database.keyspace(), call, |needs| needs.iter().all(|&need| caller.meets(need)))
     })
 }
 
 /// The error for a command that may not run. The refusal is audited.
 pub(super) fn refusal(session: &Session, database: &Database, call: &Call) -> Option<Reply> {
     let caller = session.caller.as_ref()?;
-    call.with_needs(database.keyspace(), |needs| caller.require(call.spec.name, needs))
+    with_needs(caller, database.keyspace(), call, |needs| caller.require(call.spec.name, needs))
         .err()
         .map(|why| error(&why))
+}
+
+/// Calls `decide` with the rights that a caller needs for a command. Applications turn keyspace notifications on
+/// themselves, so the right to write the database can stand in for the role that CONFIG SET needs otherwise.
+pub(crate) fn with_needs<T>(
+    caller: &Caller,
+    keyspace: &str,
+    call: &Call,
+    decide: impl FnOnce(&[Need<'_>]) -> T,
+) -> T {
+    let sets_only_notifications = call.spec.own() == Some(Own::Config)
+        && call.spec.name == "config|set"
+        && call
+            .args
+            .iter()
+            .skip(2)
+            .step_by(2)
+            .all(|name| name.eq_ignore_ascii_case(b"notify-keyspace-events"));
+    match sets_only_notifications && !caller.meets(Need::Role(Role::Cluster)) {
+        true => decide(&[Need::Login, Need::Write(Keys::Prefix(keyspace, b""))]),
+        false => call.with_needs(keyspace, decide),
+    }
 }
 
 /// Audits the start of a command that may run.

@@ -1,5 +1,6 @@
 //! What the sessions do, for people and monitors: counters, the slow log, and MONITOR's lines.
 
+use super::refusals::Refusals;
 use crate::redis::run::{DATABASES, Database};
 use bytes::Bytes;
 use core::net::SocketAddr;
@@ -35,6 +36,8 @@ pub struct Metrics {
     pub commands: BTreeMap<&'static str, Counts>,
     /// Replies that were errors, those to unknown commands included.
     pub errors: u64,
+    /// The commands that a limit has refused.
+    pub refusals: Refusals,
     /// Connections that were closed for a request that was malformed, too large or too slow.
     pub protocol_errors: u64,
     /// Connections that have a subscription.
@@ -192,7 +195,8 @@ impl Activity {
     }
 }
 
-/// Where a command comes from, for MONITOR. Clients read a number without a sign, and then one word.
+/// The database and client address in a line of MONITOR. Clients parse an unsigned number and then one word, so a named
+/// keyspace gets an unused database number, and its name goes before the address.
 fn origin(database: &Database, peer: SocketAddr) -> String {
     match database {
         Database::Numbered(number) => format!("{number} {peer}"),

@@ -7,14 +7,16 @@ use super::commands;
 use super::noting;
 use super::pipeline::PendingJob;
 use super::pubsub;
+use super::refusals::{self, Refused};
 use super::scripts;
+use super::sentinel;
 use super::state::{Context, ReplyMode, Stage, Then};
 use crate::redis::resp::encode;
 use crate::redis::run::{Job, JobId, Outcome, Replies};
 use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
 use gtstore_values::call::Call;
 use gtstore_values::commands::reply_too_large;
-use gtstore_values::reply::Reply;
+use gtstore_values::reply::{Fate, Reply};
 use gtstore_values::runs::Commands;
 
 /// Handles the jobs that are finished. If a job has commands left, they are submitted again, unless the client is far
@@ -28,7 +30,7 @@ pub(super) fn land_all(cx: &mut Context<'_>) {
         if cx.session.parked.take_if(|_| cx.session.stage.drops_requests()).is_none() {
             break;
         }
-        // The dropped commands get no reply, so the client would take a later job's reply for theirs.
+        // Send no further replies. The dropped commands get none, so the client would mistake a later reply for theirs.
         cx.session.choices.replies = ReplyMode::Off;
         cx.session.pipeline.remove_first();
     }
@@ -47,8 +49,8 @@ fn land(cx: &mut Context<'_>, pending: PendingJob<Then>, outcome: Outcome) {
         Outcome::Commands(commands, replies) => return land_commands(cx, pending, commands, replies),
         Outcome::Last(outcome) => {
             if cx.session.is_visit {
-                // An HTTP request that has all its replies counts as a success. Without this one it fails as unknown.
-                // No later job's reply may take its place.
+                // An HTTP request counts as a success once it has all its replies. Withhold this reply and all later
+                // ones, so that the request fails with an unknown outcome.
                 cx.session.choices.replies = ReplyMode::Off;
             } else {
                 land(cx, pending, *outcome);
@@ -70,6 +72,12 @@ fn land(cx: &mut Context<'_>, pending: PendingJob<Then>, outcome: Outcome) {
     if cx.shared.activity.sampler.may_pick(took_us) {
         noting::offer_job(cx, took_us, command.0, &reply);
     }
+    match then {
+        Then::Exec(_) => refusals::note_exec(cx, &reply),
+        // A blocked command's refusal is counted when that command ends.
+        Then::Blocked => {}
+        Then::Answer | Then::Rest | Then::Watch | Then::Learn(_) => refusals::note(cx, command.0, &reply),
+    }
     cx.session.has_failed_watch |= matches!((&then, &reply), (Then::Watch, Reply::Error(_)));
     let reply = match (then, reply) {
         (Then::Exec(own), Reply::Array(replies)) => {
@@ -86,7 +94,7 @@ fn land(cx: &mut Context<'_>, pending: PendingJob<Then>, outcome: Outcome) {
     answer_all(cx, took_us, std::iter::once((command.0, reply)));
 }
 
-/// Closes the connection behind a reply that may lack data which its command has consumed.
+/// Closes the connection once its replies are sent, because the last one may lack data that its command has consumed.
 fn close_in_doubt(cx: &mut Context<'_>) {
     if cx.session.stage == Stage::Open {
         log::warn!(
@@ -116,7 +124,15 @@ fn land_commands(
     if cx.shared.activity.sampler.may_pick(took_us) {
         noting::offer_commands(cx, took_us, &commands, &replies);
     }
-    answer_all(cx, took_us, replies.map_while(|reply| Some((commands.pop()?, reply))));
+    let mut refused = Vec::new();
+    let named = replies.map_while(|reply| {
+        if let Some(refusal) = Refused::of("", &reply) {
+            refused.extend(commands.first_call().map(|call| refusal.about(&call)));
+        }
+        Some((commands.pop()?, reply))
+    });
+    answer_all(cx, took_us, named);
+    refused.into_iter().for_each(|refused| refused.count(cx));
     if commands.is_empty() {
         return cx.shared.recycle(commands);
     }
@@ -145,6 +161,9 @@ pub(super) fn answer_all(
             (last, calls, failed) = (name, 0, 0);
         }
         (calls, failed) = (calls + 1, failed + u64::from(matches!(reply, Reply::Error(_))));
+        if !matches!(reply, Reply::Error(_)) {
+            cx.session.refused_since = None;
+        }
         let before = cx.session.out.len();
         answer(cx, &reply);
         (count, bytes_max) = (count + 1, bytes_max.max(cx.session.out.len() - before));
@@ -157,7 +176,12 @@ pub(super) fn answer_all(
 
 #[inline]
 pub(super) fn answer(cx: &mut Context<'_>, reply: &Reply) {
-    cx.shared.activity.metrics.errors += u64::from(matches!(reply, Reply::Error(_)));
+    if let Reply::Error(error) = reply {
+        cx.shared.activity.metrics.errors += 1;
+        if error.fate != Fate::Refused {
+            sentinel::note_refusal(cx);
+        }
+    }
     if cx.session.choices.replies.take() {
         encode(reply, cx.session.choices.protocol, &mut cx.session.out);
     }
@@ -174,6 +198,7 @@ pub(super) fn add_own_replies(cx: &mut Context<'_>, replies: Vec<Reply>, own: Ve
             None if bytes > REDIS_REPLY_BYTES_MAX => reply_too_large(),
             None => commands::run(cx, &call),
         };
+        refusals::note(cx, call.spec.name, &reply);
         bytes += reply.weight();
         all.push(reply);
     }

@@ -11,6 +11,8 @@
 use super::access;
 use super::pipeline::{Reach, weight};
 use super::pubsub;
+use super::refusals::Refused;
+use super::sentinel;
 use super::state::{Context, Session, Stage, Then};
 use super::steps::submit;
 use crate::limits::{
@@ -212,8 +214,19 @@ pub(super) fn due(cx: &Context<'_>) -> Option<Instant> {
     Some(if blocked.step == Step::Poll { due.min(blocked.until) } else { due })
 }
 
-/// Takes the outcome of a step. Returns the command's reply if it is over.
+/// Handles the reply to a read or a pop that was made for the session's blocked command. Returns the reply for the
+/// client if the wait is over.
 pub(super) fn land(cx: &mut Context<'_>, reply: Reply) -> Option<Reply> {
+    // Workers connect anew after a closed connection, but many of them exit at an error.
+    if matches!(reply.fate(), Some(Fate::Transient | Fate::Unknown)) && sentinel::is_stranded(cx) {
+        log::warn!(
+            "the blocked Redis client at {} is closed, so that it looks for another node: this one cannot serve it",
+            cx.session.peer
+        );
+        cx.shared.waiters.forget(cx.session);
+        cx.session.stage = if cx.session.stage == Stage::Open { Stage::Ended } else { cx.session.stage };
+        return None;
+    }
     let (blocked, now) = (cx.session.blocked.as_mut()?, cx.now.mono);
     // As in Redis, a key that gets another type does not end the wait. A move's error may be about its target.
     let is_retyped =
@@ -287,6 +300,7 @@ fn enter(cx: &mut Context<'_>) {
 fn end(cx: &mut Context<'_>, reply: Reply) -> Option<(&'static str, Reply)> {
     let blocked = cx.session.blocked.as_ref()?;
     let name = blocked.call.spec.name;
+    let refused = Refused::of(name, &reply).map(|refused| refused.about(&blocked.call));
     let is_brief = cx.now.mono < blocked.since.after_ms(REDIS_LOOK_DELAY_MS);
     cx.session.expects_wait = blocked.has_found_nothing || cx.session.delayed_looks > 0;
     cx.session.delayed_looks = match (is_brief && blocked.step == Step::Pop, blocked.has_found_nothing) {
@@ -295,5 +309,6 @@ fn end(cx: &mut Context<'_>, reply: Reply) -> Option<(&'static str, Reply)> {
         (false, _) => 0,
     };
     cx.shared.waiters.forget(cx.session);
+    refused.into_iter().for_each(|refused| refused.count(cx));
     Some((name, reply))
 }

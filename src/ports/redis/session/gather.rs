@@ -1,7 +1,7 @@
 //! Takes a session's consecutive commands on keys together, as one job. The runner keeps their order.
 //!
-//! The most common commands are copied straight from the bytes that have arrived, unless their rights must be checked
-//! or a monitor is to see them.
+//! The most common commands are copied straight from the bytes that have arrived, unless their rights must be checked,
+//! their keys must be tracked, or a monitor is to see them.
 
 use super::access;
 use super::host::Order;
@@ -10,6 +10,7 @@ use super::redirect;
 use super::scripts;
 use super::state::{Context, Request, Then};
 use super::steps::{begin, decode, is_strong, submit};
+use super::tracking;
 use crate::limits::REDIS_GATHERED_KEYS_MAX;
 use crate::redis::run::Job;
 use gtstore_protocol::ring::hash_slot;
@@ -23,6 +24,7 @@ use gtstore_values::table::{Class, Flags};
 pub(super) fn takes(cx: &Context<'_>, call: &Call) -> bool {
     let flags = call.spec.flags;
     let is_stale = cx.session.choices.reads_stale
+        && cx.session.tracking.is_none()
         && (flags.has(Flags::GET) || (flags.has(Flags::READONLY) && !is_strong(cx)));
     matches!(call.spec.class, Class::Keys(_)) && call.timeout_ms().is_none() && !is_stale
 }
@@ -35,7 +37,9 @@ pub(super) fn order(cx: &Context<'_>) -> Order {
         let (id, keyspace) = table.keyspace(cx.session.choices.database.keyspace())?;
         Some(id.is_strong() && table.present().count() <= usize::from(keyspace.settings.n))
     };
-    if cx.shared.options.order == Order::All || is_one_group() == Some(true) {
+    // A client that tracks keys needs moments without a read in flight, in which its races with changes are settled.
+    if cx.shared.options.order == Order::All || cx.session.tracking.is_some() || is_one_group() == Some(true)
+    {
         Order::All
     } else {
         Order::Slot
@@ -100,7 +104,7 @@ fn submit_commands(cx: &mut Context<'_>, reach: Reach, commands: Box<Commands>) 
 fn extend(cx: &mut Context<'_>, commands: &mut Commands, slots: Option<&[u16]>) {
     let (session, shared, now) = (&*cx.session, &*cx.shared, cx.now.mono);
     let is_paused = now < shared.pause.writes.max(shared.pause.all);
-    let only_listens = session.subscriber.only_listens(session.choices.protocol);
+    let only_listens = session.is_sentinel || session.subscriber.only_listens(session.choices.protocol);
     if session.multi.is_some() || only_listens || session.is_backed_up || session.has_used_turn() || is_paused
     {
         return;
@@ -108,6 +112,7 @@ fn extend(cx: &mut Context<'_>, commands: &mut Commands, slots: Option<&[u16]>) 
     let is_quick = session.caller.is_none()
         && shared.activity.monitors.is_empty()
         && !session.choices.reads_stale
+        && session.tracking.is_none()
         && !session.follower.as_ref().is_some_and(|follower| follower.is_stale())
         && slots.is_none();
     let (count_max, before) = (session.pipeline.room().max(1), commands.len());
@@ -144,6 +149,7 @@ fn may_join(cx: &Context<'_>, call: &Call, slots: Option<&[u16]>) -> bool {
     let (session, caller) = (&*cx.session, cx.session.caller.as_deref());
     takes(cx, call)
         && !redirect::is_moved(cx, call)
+        && tracking::is_ready(cx, call)
         && slots.is_none_or(|slots| !call.reaches() && call.keys().all(|key| slots.contains(&hash_slot(key))))
         && caller.is_none_or(|caller| caller.wait(cx.now.mono).is_none())
         && access::allows(caller, &session.choices.database, call)

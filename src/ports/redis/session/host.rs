@@ -18,10 +18,38 @@ pub struct Options {
     pub durability: Durability,
     /// Which commands of a connection take effect in their order.
     pub order: Order,
+    /// Whether the port presents the nodes as a Redis Cluster. Otherwise it is a plain Redis in every answer.
+    pub is_cluster: bool,
+    /// How the node answers as a sentinel.
+    pub sentinel: SentinelOptions,
     /// The operating system's id of the process.
     pub pid: u32,
     /// The `run_id` of INFO: random, and new with each start.
     pub run_id: u128,
+}
+
+/// How a node answers as a sentinel.
+#[derive(Clone, Debug)]
+pub struct SentinelOptions {
+    /// The names of the masters. Without any, the node is no sentinel.
+    pub names: Vec<String>,
+    /// The address of the port that is only a sentinel, if there is one.
+    pub bound: Option<SocketAddr>,
+}
+
+impl SentinelOptions {
+    /// Whether a client that has connected to `local` is at the sentinel's own port.
+    pub(super) fn is_at(&self, local: SocketAddr) -> bool {
+        let has_ip = |bound: SocketAddr| bound.ip().is_unspecified() || bound.ip() == local.ip();
+        self.bound.is_some_and(|bound| bound.port() == local.port() && has_ip(bound))
+    }
+}
+
+impl Default for SentinelOptions {
+    /// The name that clients' examples use, and no port of its own.
+    fn default() -> Self {
+        Self { names: vec!["mymaster".to_owned()], bound: None }
+    }
 }
 
 /// Which commands of one connection take effect in the order in which they were sent.
@@ -46,6 +74,13 @@ pub trait Host {
 
     /// The owner that should lead a shard, if any owner is healthy.
     fn leader(&self, shard: Shard) -> Option<NodeId>;
+
+    /// The owner that gets a shard's requests now; `None` if this node cannot have them served, because it is stopping,
+    /// has left, or reaches no majority of the shard's owners.
+    fn serving_leader(&self, shard: Shard) -> Option<NodeId>;
+
+    /// A number that changes whenever requests to a node may have been lost; `None` if the node is unreachable.
+    fn link_to(&self, node: NodeId) -> Option<u32>;
 
     /// Where Redis clients reach a peer, if it is healthy and has a Redis port.
     fn redis_addr(&self, peer: NodeId) -> Option<&str>;

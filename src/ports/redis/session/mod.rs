@@ -17,16 +17,21 @@
 //! | `pipeline` | jobs in flight: which may overlap, and the order of their replies |
 //! | `blocked` | a blocking command, until it has an element |
 //! | `redirect` | which commands of cluster clients get MOVED |
+//! | `sentinel` | the master that Sentinel's clients are given, and its changes |
+//! | `addresses` | where clients reach the other nodes |
 //! | `multi` | MULTI's queue |
 //! | `scripts` | finding the script of an EVAL or EVALSHA; SCRIPT |
 //! | `commands` | the commands that need no cluster |
 //! | `pubsub` | subscriptions, and the messages for them |
+//! | `tracking` | the keys that clients cache, and their invalidations |
 //! | `activity` | counters, the slow log, MONITOR's lines |
+//! | `refusals` | counting the commands that a limit has refused |
 //! | `noting` | the commands that the node's record of activity gets |
 //! | `host` | what sessions ask of their node |
 
 mod access;
 mod activity;
+mod addresses;
 mod answer;
 mod blocked;
 mod commands;
@@ -37,36 +42,40 @@ mod noting;
 mod pipeline;
 mod pubsub;
 mod redirect;
+mod refusals;
 mod scripts;
+mod sentinel;
 mod serve;
 mod state;
 mod steps;
+mod tracking;
 mod trickle;
 
-pub(crate) use access::{audit, audit_script};
+pub(crate) use access::{audit, audit_script, with_needs};
 pub use activity::Metrics;
-pub use host::{Host, Options, Order};
+pub use host::{Host, Options, Order, SentinelOptions};
 
 use super::resp::{Fault, encode};
 use super::run::{Database, Done, Job, JobId};
-use crate::limits::{REDIS_HELD_BYTES_MAX, REDIS_SPARED_BYTES};
+use crate::limits::{REDIS_HELD_BYTES_MAX, REDIS_SPARED_BYTES, REDIS_STALE_WAIT_MS};
 use bytes::BytesMut;
 use core::net::SocketAddr;
 use gtstore_access::{Caller, Refusal};
 use gtstore_protocol::limits::FRAME_BYTES_FREE;
 use gtstore_protocol::memory::Budget;
+use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::transport::Unsent;
-use gtstore_protocol::types::{ConnId, Instant, Now};
+use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::hello::Login;
-use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder};
-use gtstore_protocol::wire::peer::Publication;
-use gtstore_protocol::wire::peer::WaitNote;
+use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, LocalRequest};
+use gtstore_protocol::wire::peer::{Names, Publication, WaitNote};
 use gtstore_values::reply::Reply;
 use pubsub::Readers;
 use state::{Context, LoginState, Session, Shared, Stage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tracking::Tracker;
 
 const UNREAD: Reply = Reply::fixed_error(
     "ERR this subscriber has left too many messages unread, and has missed later ones; connect and subscribe again",
@@ -110,10 +119,16 @@ impl Sessions {
         Self { sessions, shared: Shared::new(options, now), touched, timers, held_bytes: 0 }
     }
 
-    /// Lowers the caps on requests, unread messages and scripts to suit a memory budget.
+    /// Lowers the caps on requests, unread messages, scripts and tracked keys to suit a memory budget.
     pub fn set_budget(&mut self, budget: Budget) {
         self.shared.budget = budget;
         self.shared.scripts.set_budget(budget);
+        self.shared.tracker.budget = budget;
+    }
+
+    /// Plants a bug for the simulator.
+    pub(crate) fn plant(&mut self, planted: Planted) {
+        self.shared.tracker.planted = planted;
     }
 
     /// A client at `peer` has connected to `local`. Without a `caller` it may do everything.
@@ -126,7 +141,9 @@ impl Sessions {
     ) {
         self.shared.last_id += 1;
         self.shared.activity.metrics.accepted += 1;
-        let session = Session { caller, ..Session::new(now, (conn, self.shared.last_id), peer, local) };
+        let is_sentinel = self.shared.options.sentinel.is_at(local);
+        let session =
+            Session { caller, is_sentinel, ..Session::new(now, (conn, self.shared.last_id), peer, local) };
         self.sessions.insert(conn, Box::new(session));
     }
 
@@ -189,6 +206,16 @@ impl Sessions {
         self.update(conn, |session| session.decoder.extend(bytes));
     }
 
+    /// Takes bytes that may have waited through a long stall of this node. Their requests are dropped if the client
+    /// turns out to have hung up. It may have gone on at another node, where they would undo its later writes, or pop
+    /// an element that nobody gets.
+    pub fn receive_stale(&mut self, now: Instant, conn: ConnId, bytes: BytesMut) {
+        self.update(conn, |session| {
+            session.decoder.extend(bytes);
+            session.stale_until = Some(now.after_ms(REDIS_STALE_WAIT_MS));
+        });
+    }
+
     /// A client sends no more. The requests that have arrived are still served.
     pub fn end_input(&mut self, conn: ConnId) {
         self.update(conn, |session| session.has_hung_up = true);
@@ -217,6 +244,9 @@ impl Sessions {
 
     /// Takes the outcome of a finished job.
     pub fn finish(&mut self, done: Done) {
+        if done.job_id.conn == Tracker::CONN {
+            return self.shared.tracker.on_expiry(done.job_id.number, done.outcome);
+        }
         self.update(done.job_id.conn, |session| session.pipeline.finish(done.job_id.number, done.outcome));
     }
 
@@ -237,6 +267,17 @@ impl Sessions {
     /// Takes the node's pub/sub events.
     pub fn on_channels(&mut self, events: Vec<ChannelEvent>) {
         self.shared.hub.on_events(events);
+    }
+
+    /// The next poll for the changes of tracked keys. Call this after each [`run`](Self::run), until there is none.
+    #[inline]
+    pub fn take_poll(&mut self) -> Option<LocalRequest> {
+        self.shared.tracker.take_poll()
+    }
+
+    /// Takes a node's answer to such a poll.
+    pub fn on_names(&mut self, now: Instant, request: RequestId, names: &Names) {
+        self.shared.tracker.on_names(now, request, names);
     }
 
     /// A connection has closed. As in Redis, the requests that have arrived still run, unless the client had stopped
@@ -268,12 +309,19 @@ impl Sessions {
                 hub.run(&mut Readers { now: now.mono, sessions, touched, metrics: &mut activity.metrics });
             woken.into_iter().for_each(|conn| self.update(conn, |_| ()));
         }
-        while let Some(conn) = self.shared.runnable.pop_front() {
+        if self.shared.switches.deadline().is_some_and(|due| due <= now.mono) {
+            let Self { sessions, touched, shared: Shared { switches, options, activity, .. }, .. } = self;
+            let mut readers = Readers { now: now.mono, sessions, touched, metrics: &mut activity.metrics };
+            switches.look(host, options, &mut readers);
+        }
+        self.shared.tracker.advance(now.mono, host);
+        while let Some(conn) = self.next_runnable() {
             // The session is taken out of the map, so that its commands can look at the other sessions.
             let Some(mut session) = self.sessions.remove(&conn) else { continue };
             self.serve(now, host, &mut session);
             self.sessions.insert(conn, session);
         }
+        self.shared.tracker.ask_expiries(&mut self.shared.jobs);
         self.shared.jobs.drain(..)
     }
 
@@ -281,6 +329,7 @@ impl Sessions {
     /// A session that is backed up starts nothing until it has [`drained`](Self::drained).
     pub fn flush(&mut self, mut send: impl FnMut(ConnId, &mut Writer, ConnAction) -> Unsent) {
         self.shared.hub.end_turn();
+        self.shared.tracker.end_turn();
         self.feed_monitors();
         let mut touched = std::mem::take(&mut self.touched);
         for conn in touched.drain(..) {
@@ -324,7 +373,11 @@ impl Sessions {
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         if self.shared.runnable.is_empty() && self.shared.waiters.notes.is_empty() {
-            self.timers.first().map(|timer| timer.0).into_iter().chain(self.shared.hub.deadline()).min()
+            let (Shared { hub, switches, tracker, .. }, timer) = (&self.shared, self.timers.first());
+            [timer.map(|timer| timer.0), hub.deadline(), switches.deadline(), tracker.deadline()]
+                .into_iter()
+                .flatten()
+                .min()
         } else {
             Some(Instant(0))
         }
@@ -341,6 +394,13 @@ impl Sessions {
         }
     }
 
+    fn next_runnable(&mut self) -> Option<ConnId> {
+        while let Some(conn) = self.shared.tracker.take_woken() {
+            self.update(conn, |_| ());
+        }
+        self.shared.runnable.pop_front()
+    }
+
     fn update(&mut self, conn: ConnId, change: impl FnOnce(&mut Session)) {
         if let Some(session) = self.sessions.get_mut(&conn) {
             change(session);
@@ -352,9 +412,11 @@ impl Sessions {
     fn remove(&mut self, conn: ConnId) {
         let Some(mut session) = self.sessions.remove(&conn) else { return };
         self.shared.hub.forget(&mut session);
+        self.shared.tracker.forget(&mut session);
         self.held_bytes -= session.counted_bytes;
         self.shared.waiters.forget(&mut session);
         self.shared.activity.monitors.remove(&conn);
+        self.shared.switches.forget(session.local.ip(), conn);
         if let Some(at) = session.wake_at {
             self.timers.remove(&(at, conn));
         }
@@ -363,7 +425,8 @@ impl Sessions {
     /// Runs one session, and updates its counted memory and its timer.
     fn serve(&mut self, now: Now, host: &dyn Host, session: &mut Session) {
         session.is_runnable = false;
-        // The cap shrinks only below half of the ample budget, so that a small node still takes a large request.
+        // Other caps shrink once the node's memory budget is below `BUDGET_BYTES_AMPLE`. The factor 2 keeps this one at
+        // its full size down to half of that, so that a node with little memory still accepts a large request.
         let held_max = self.shared.budget.cap(2 * REDIS_HELD_BYTES_MAX).min(REDIS_HELD_BYTES_MAX);
         let (is_crowded, is_packed) = (self.held_bytes > held_max, self.held_bytes > 2 * held_max);
         let mut cx = Context { now, host, session, others: &mut self.sessions, shared: &mut self.shared };

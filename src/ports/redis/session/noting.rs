@@ -22,9 +22,10 @@ impl Sessions {
         self.shared.activity.slow.slower_than_us.try_into().ok()
     }
 
-    /// Empties SLOWLOG, so that the names of erased keys do not stay in it.
+    /// Empties SLOWLOG and drops the keys of refusals, so that the names of erased keys do not stay there.
     pub fn forget_keys(&mut self) {
         self.shared.activity.slow.entries.clear();
+        self.shared.activity.metrics.refusals.forget_keys();
     }
 }
 

@@ -52,7 +52,7 @@ pub(super) fn note_map(cx: &mut Context<'_>) {
 /// Notes that the session's name has been set, which may ask for MOVED.
 pub(super) fn note_name(cx: &mut Context<'_>) {
     cx.session.follower.take_if(|follower| follower.is_named);
-    if cx.session.choices.name.ends_with(NAME_SUFFIX) {
+    if cx.shared.options.is_cluster && cx.session.choices.name.ends_with(NAME_SUFFIX) {
         cx.session.follower = Follower::new(vec![0..=HASH_SLOTS - 1], true, cx.now.mono);
     }
 }
@@ -84,7 +84,8 @@ pub(super) fn renew(cx: &mut Context<'_>) {
     follower.seen = (foreign, now);
 }
 
-/// Where a command is to be sent instead. A transaction stays on its connection.
+/// The hash slot and the address for a MOVED reply, if the command should get one. No command is redirected during a
+/// MULTI or a WATCH, since a transaction must stay on its connection.
 fn target<'a>(cx: &'a Context<'_>, call: &Call) -> Option<(u16, &'a str)> {
     let session = &*cx.session;
     let follower = session.follower.as_ref().filter(|follower| follower.is_stale())?;

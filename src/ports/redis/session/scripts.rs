@@ -68,7 +68,7 @@ pub(super) fn look_up(cx: &mut Context<'_>, call: &Call) -> bool {
     true
 }
 
-/// Takes the answer to [`look_up`].
+/// Handles the answer to [`look_up`]: caches the script's text, or notes that the script is not stored either.
 pub(super) fn learn(cx: &mut Context<'_>, digest: Digest, answer: &Reply) {
     let found = if let Reply::Bulk(text) = answer { cx.shared.scripts.add(text).ok() } else { None };
     cx.session.missing_script = found.is_none_or(|script| script.digest != digest).then_some(digest);

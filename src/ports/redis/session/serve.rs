@@ -12,10 +12,13 @@ use super::multi::{Multi, Queue};
 use super::pipeline::{Reach, weight};
 use super::pubsub;
 use super::redirect;
+use super::refusals;
 use super::scripts;
+use super::sentinel;
 use super::state::{Context, Request, Stage, Then};
 use super::steps::{About, begin, decode, is_strong, submit};
-use crate::limits::{REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX};
+use super::tracking;
+use crate::limits::{REDIS_KEYS_IN_FLIGHT_MAX, REDIS_REQUEST_BYTES_MAX, REDIS_TRACKING_LOOK_MS};
 use crate::redis::resp::Fault;
 use crate::redis::run::{DatabaseCall, Job};
 use bytes::Bytes;
@@ -31,11 +34,16 @@ type Held = (Request, Option<Instant>);
 
 /// Serves the session as far as possible. Returns when it must run again, even if nothing happens.
 pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
+    let written = cx.session.out.len();
     land_all(cx);
     if let Some(ended) = blocked::resume(cx) {
         answer_all(cx, 0, std::iter::once(ended));
     }
+    tracking::deliver(cx, cx.session.out.len() > written);
     redirect::renew(cx);
+    if let Some(until) = await_hangup(cx) {
+        return Some(until);
+    }
     while cx.session.stage == Stage::Open {
         if cx.session.blocked.is_some() {
             return blocked::due(cx);
@@ -67,9 +75,23 @@ pub(super) fn refuse(cx: &mut Context<'_>, fault: Fault) {
     cx.shared.wake(cx.session);
 }
 
+/// Until when the requests that may have waited through a stall are held. They are dropped if the client has hung up.
+#[inline]
+fn await_hangup(cx: &mut Context<'_>) -> Option<Instant> {
+    let until = cx.session.stale_until.take()?;
+    if cx.session.has_hung_up {
+        cx.session.drop_requests();
+    } else if cx.now.mono < until {
+        cx.session.stale_until = Some(until);
+    }
+    cx.session.stale_until
+}
+
 fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {
     let is_idle = cx.session.pipeline.is_empty();
     match request {
+        Request::End if is_idle => cx.session.stage = Stage::Ended,
+        request @ Request::End => return Err((request, None)),
         request if cx.session.is_backed_up || cx.session.has_used_turn() => return Err((request, None)),
         Request::Call(call) => return start_call(cx, call),
         request if !is_idle => return Err((request, None)),
@@ -77,7 +99,9 @@ fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {
         Request::Fault(fault) => {
             cx.shared.activity.metrics.protocol_errors += 1;
             log::debug!("the Redis connection of {} is closed: {fault}", cx.session.peer);
-            answer(cx, &Reply::error(fault.to_string()));
+            let error = Reply::error(fault.to_string());
+            refusals::note(cx, "", &error);
+            answer(cx, &error);
             cx.session.stage = Stage::Ended;
         }
     }
@@ -87,8 +111,9 @@ fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {
 /// Answers a refused command with an error. If a MULTI is open, its EXEC will fail.
 fn reject(cx: &mut Context<'_>, name: Option<&'static str>, reply: &Reply) {
     name.into_iter().for_each(|name| cx.shared.activity.count_rejected(name));
-    if let Some(multi) = &mut cx.session.multi {
-        *multi = Multi::Doomed;
+    match &mut cx.session.multi {
+        Some(multi) => *multi = Multi::Doomed,
+        None => tracking::end_exception(cx.session),
     }
     answer(cx, reply);
 }
@@ -102,7 +127,9 @@ fn guard(cx: &mut Context<'_>, call: Call) -> Result<Option<Call>, Held> {
         return Err((Request::Call(call), Some(at)));
     }
     let login = commands::login_in(&call).filter(|login| session.multi.is_none() || login.is_none());
-    let is_allowed = access::allows(Some(caller), session.next_database(), &call);
+    let subscribes = matches!(call.spec.own(), Some(Own::PubSub(PubSub::Subscribe(_))));
+    let is_allowed = (subscribes && sentinel::may_hear_all(caller, session))
+        || access::allows(Some(caller), session.next_database(), &call);
     if is_allowed && login.is_none() {
         return Ok(Some(call));
     }
@@ -117,6 +144,10 @@ fn guard(cx: &mut Context<'_>, call: Call) -> Result<Option<Call>, Held> {
 }
 
 fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
+    if let Some(refusal) = sentinel::refusal(cx.session, &call) {
+        reject(cx, Some(call.spec.name), &refusal);
+        return Ok(());
+    }
     let Some(mut call) = guard(cx, call)? else { return Ok(()) };
     let (now, own) = (cx.now.mono, call.spec.own());
     if let Some(refusal) = pubsub::refusal(cx.session, &call) {
@@ -138,6 +169,9 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
         }
         redirect::moved(cx, &call).into_iter().for_each(|moved| reject(cx, Some(call.spec.name), &moved));
         return Ok(());
+    }
+    if tracking::wait(cx, &call) {
+        return Err((Request::Call(call), Some(now.after_ms(REDIS_TRACKING_LOOK_MS))));
     }
     let script = scripts::find(cx, &call);
     let is_job = cx.session.multi.is_none() && own.is_none() && script.is_ok();
@@ -171,8 +205,8 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     Ok(())
 }
 
-/// Starts a command of the session, one inside MULTI, or one whose script `is_refused`. No job is in flight, unless it
-/// is a PUBLISH.
+/// Starts a command that the session answers itself, a command inside MULTI, or one whose script `is_refused`. No job
+/// is in flight, unless the command is a PUBLISH.
 fn start_own(cx: &mut Context<'_>, call: Call, is_refused: bool) {
     let (name, own) = (call.spec.name, call.spec.own());
     let reply = match (own, &mut cx.session.multi) {
@@ -219,6 +253,7 @@ fn start_own(cx: &mut Context<'_>, call: Call, is_refused: bool) {
             multi.queue(call, is_refused)
         }
     };
+    refusals::note(cx, name, &reply);
     let Some(reply) = pubsub::unless_deferred(cx, name, reply) else { return };
     cx.shared.activity.count(name, 0, &reply);
     answer(cx, &reply);
@@ -264,13 +299,15 @@ fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
         let Ok(script) = scripts::find(cx, call) else { return Some(scripts::refusal(cx, call)) };
         scripts::bind(cx, database, call, script);
     }
-    // Nil asks the client to try again, which is of no use in an eventual keyspace.
+    // After a failed WATCH, EXEC answers nil, which tells the client to try again. In an eventual keyspace no retry
+    // could succeed, so this is skipped there.
     if has_failed_watch && is_strong(cx) {
         return Some(Reply::NilArray);
     }
     if calls.is_empty() && watched.is_empty() {
         return Some(add_own_replies(cx, Vec::new(), own));
     }
+    cx.session.exec_key = calls.iter().find_map(|it| it.call.keys().next().cloned());
     submit(cx, Job::Exec(calls, watched), (Reach::ALL, (about(call).0, bytes)), Then::Exec(own));
     None
 }

@@ -7,6 +7,8 @@ use super::multi::Multi;
 use super::pipeline::{Pipeline, weight};
 use super::pubsub::{self, Hub, Subscriber};
 use super::redirect::Follower;
+use super::sentinel::Switches;
+use super::tracking::{Tracker, Tracking};
 use super::trickle::Trickle;
 use crate::limits::{
     REDIS_CORK_MS, REDIS_READ_AHEAD_BYTES_MAX, REDIS_SPARE_BUFFER_BYTES_MAX, REDIS_SPARE_BUFFERS_MAX,
@@ -48,6 +50,8 @@ pub(super) struct Shared {
     pub(super) budget: Budget,
     pub(super) activity: Activity,
     pub(super) hub: Hub,
+    pub(super) switches: Switches,
+    pub(super) tracker: Tracker,
     pub(super) pause: Pause,
     pub(super) waiters: Waiters,
     /// INFO's cached lines about large databases, and until when they are valid.
@@ -73,6 +77,8 @@ pub(super) enum Request {
     Invalid(Reply, Option<&'static str>),
     /// A protocol error. It is the connection's last request, and is answered with this error.
     Fault(Fault),
+    /// The node takes no further request, and closes the connection without a reply.
+    End,
 }
 
 /// Until when CLIENT PAUSE holds commands back.
@@ -91,6 +97,8 @@ pub(super) struct Session {
     pub(super) peer: SocketAddr,
     /// Whether the session runs the commands of an HTTP request. Without a login, its peer is then unknown.
     pub(super) is_visit: bool,
+    /// Whether the client has connected to the port that is only a sentinel.
+    pub(super) is_sentinel: bool,
     pub(super) local: SocketAddr,
     pub(super) opened: Instant,
     /// The name of the latest command, and when that started.
@@ -104,18 +112,26 @@ pub(super) struct Session {
     pub(super) library: [String; 2],
     pub(super) multi: Option<Multi>,
     pub(super) subscriber: Subscriber,
+    pub(super) tracking: Option<Tracking>,
     pub(super) trickle: Trickle,
     pub(super) watched: Vec<Watched>,
     /// The bytes of memory of the keys that were given to WATCH.
     pub(super) watched_bytes: usize,
     /// A WATCH has failed, so the next EXEC cannot tell that its keys are unchanged.
     pub(super) has_failed_watch: bool,
+    /// The first key of the MULTI that is in flight, for the report if a limit refuses it.
+    pub(super) exec_key: Option<bytes::Bytes>,
     /// The script that the next command needs, if a lookup among the stored scripts has not found it either.
     pub(super) missing_script: Option<Digest>,
 
     pub(super) decoder: Decoder,
     /// When the session began to wait for the rest of an incomplete request.
     pub(super) arriving_since: Option<Instant>,
+    /// The requests that have arrived may have waited through a stall. Until this time, they are dropped if the client
+    /// hangs up.
+    pub(super) stale_until: Option<Instant>,
+    /// Since when the session's commands have failed while the node names no master.
+    pub(super) refused_since: Option<Instant>,
     /// The numbered database of the last job, for the audit. It is set only if the session has a caller.
     pub(super) used_database: Option<u8>,
     /// A request that is decoded and has not started.
@@ -227,6 +243,8 @@ impl Shared {
             budget: Budget::default(),
             activity: Activity::default(),
             hub: Hub::default(),
+            switches: Switches::default(),
+            tracker: Tracker::default(),
             pause: Pause::default(),
             key_counts: Default::default(),
             keys_in_flight: 0,
@@ -256,7 +274,8 @@ impl Shared {
         }
         if !pubsub::may_keep(&caller, session) {
             self.hub.forget(session);
-            // RESET logs out first. Any other client must learn that it is no longer subscribed.
+            // Close the connection, so that the client notices that it is no longer subscribed. RESET is exempt: it
+            // gets here because it logs out first, and it ends the subscriptions anyway.
             let resets =
                 matches!(&session.next, Some(Request::Call(call)) if call.spec.own() == Some(Own::Reset));
             if !resets && session.stage == Stage::Open {
@@ -265,6 +284,7 @@ impl Shared {
                 self.wake(session);
             }
         }
+        session.tracking.iter().for_each(|tracking| self.tracker.set_caller(tracking.id, &caller));
         session.caller = Some(caller);
         if session.next.is_some() || session.blocked.is_some() {
             self.wake(session);
@@ -286,6 +306,7 @@ impl Session {
             id,
             peer,
             is_visit: false,
+            is_sentinel: false,
             local,
             opened: now,
             latest: ("NULL", now),
@@ -296,13 +317,17 @@ impl Session {
             library: Default::default(),
             multi: None,
             subscriber: Subscriber::default(),
+            tracking: None,
             trickle: Trickle::default(),
             watched: Vec::new(),
             watched_bytes: 0,
             has_failed_watch: false,
+            exec_key: None,
             missing_script: None,
             decoder: Decoder::default(),
             arriving_since: None,
+            stale_until: None,
+            refused_since: None,
             used_database: None,
             next: None,
             blocked: None,
@@ -354,6 +379,12 @@ impl Session {
             Some(Multi::Queues(queue)) => &queue.database,
             Some(Multi::Doomed) | None => &self.choices.database,
         }
+    }
+
+    /// What the session's port says that it is, in INFO and HELLO. It never says `cluster`, since plain clients would
+    /// then keep to database 0.
+    pub(super) fn mode(&self) -> &'static str {
+        if self.is_sentinel { "sentinel" } else { "standalone" }
     }
 
     /// The name of the session's user, as Redis would give it.

@@ -1,13 +1,16 @@
 //! The steps of starting a request that `serve` and `gather` share: decoding it, noting it, and submitting its job.
 
 use super::access;
+use super::host::Host;
 use super::pipeline::{PendingJob, Reach};
 use super::state::{Context, Request, Then};
+use super::tracking;
 use crate::redis::resp::Fault;
 use crate::redis::run::{Database, Job, JobId};
 use bytes::Bytes;
 use gtstore_protocol::limits::FRAME_TIMEOUT;
 use gtstore_values::call::Call;
+use gtstore_values::table::Flags;
 
 /// A command's name and number of words, and the bytes of memory that it takes.
 pub(super) type About = ((&'static str, usize), usize);
@@ -17,10 +20,10 @@ pub(super) fn decode(cx: &mut Context<'_>) -> Option<Request> {
     let (session, now) = (&mut *cx.session, cx.now.mono);
     let since = session.arriving_since.take().unwrap_or(now);
     match session.decoder.next_request() {
-        Ok(Some(args)) => Some(
-            Call::parse_or_name(args)
-                .map_or_else(|(reply, name)| Request::Invalid(reply, name), Request::Call),
-        ),
+        Ok(Some(args)) => Some(match Call::parse_or_name(args) {
+            Ok(call) => at_level(cx.host, call),
+            Err((reply, name)) => Request::Invalid(reply, name),
+        }),
         Ok(None) if session.decoder.held() == 0 => None,
         Ok(None) if now >= since.after(FRAME_TIMEOUT) => Some(Request::Fault(Fault::TooSlow)),
         Ok(None) => {
@@ -28,6 +31,15 @@ pub(super) fn decode(cx: &mut Context<'_>) -> Option<Request> {
             None
         }
         Err(fault) => Some(Request::Fault(fault)),
+    }
+}
+
+/// The request for a command, unless the cluster's level is too low for it. A node without a table runs no command.
+fn at_level(host: &dyn Host, call: Call) -> Request {
+    let table = call.spec.flags.has(Flags::LEVEL_ELEVEN).then(|| host.table()).flatten();
+    match table.map_or(Ok(()), |table| call.check_level(table.level)) {
+        Ok(()) => Request::Call(call),
+        Err(reply) => Request::Invalid(reply, Some(call.spec.name)),
     }
 }
 
@@ -44,6 +56,7 @@ pub(super) fn is_strong(cx: &Context<'_>) -> bool {
 /// Notes that a command starts.
 pub(super) fn begin(cx: &mut Context<'_>, call: &Call) {
     cx.session.latest = (call.spec.name, cx.now.mono);
+    tracking::begin(cx, call);
     cx.shared.activity.begin(cx.now, (&cx.session.choices.database, cx.session.peer), call);
     if let Some(caller) = &cx.session.caller {
         access::audit(caller, cx.session.next_database().keyspace(), call);

@@ -7,7 +7,7 @@
 mod tests;
 
 use crate::limits::DUMP_ENTRIES_MAX;
-use crate::ring::{KeyspaceSettings, Sector, Table};
+use crate::ring::{KeyspaceSettings, Table};
 use crate::types::{Actor, Key, KeyspaceId, NodeId, SectorId};
 use crate::wire::client::DumpEntry;
 use crate::wire::client::cursor::{position, veiled};
@@ -147,7 +147,7 @@ impl Merge {
         let complete =
             self.sources.iter().filter(|(_, source)| matches!(source.progress, Progress::Complete));
         let listed: BTreeSet<NodeId> = complete.map(|(&node, _)| node).collect();
-        let uncertain = uncertain_sectors(tables, (settings, tables.1.copies_of(id).now), &listed);
+        let uncertain = uncertain_sectors(tables, (id, settings), &listed);
         let silent = tables.0.present().map(|(node, _)| node).filter(|node| !listed.contains(node));
         let silent: Vec<String> = silent.map(|node| node.to_string()).collect();
         let mut why = match silent.as_slice() {
@@ -216,14 +216,14 @@ fn may_have_value(copy: &DumpEntry) -> bool {
 /// received the sector or after it gave it away.
 fn uncertain_sectors(
     (first, last): (&Table, &Table),
-    (settings, last_n): (KeyspaceSettings, u8),
+    (id, settings): (KeyspaceId, KeyspaceSettings),
     listed: &BTreeSet<NodeId>,
 ) -> usize {
     let needed = usize::from(settings.n.saturating_sub(settings.w)) + 1;
-    let is_certain = |(before, after): &(&Sector, &Sector)| {
-        let n = settings.n.into();
-        let has_kept = |node: &NodeId| after.holders(last_n.into()).any(|holder| holder == *node);
-        before.holders(n).filter(|node| listed.contains(node) && has_kept(node)).count() >= needed
+    let is_uncertain = |&sector: &SectorId| {
+        let has_kept = |node: &NodeId| last.holders_of((id, sector)).any(|holder| holder == *node);
+        let holders = first.home_sector((id, sector)).holders(settings.n.into());
+        holders.filter(|node| listed.contains(node) && has_kept(node)).count() < needed
     };
-    first.sectors.len() - first.sectors.iter().zip(&last.sectors).filter(is_certain).count()
+    first.sector_ids().filter(is_uncertain).count()
 }

@@ -1,7 +1,7 @@
 //! The merge yields each key once, and knows when keys may be missing.
 
 use super::*;
-use crate::ring::Slot;
+use crate::ring::{Sector, Slot};
 use crate::types::{ClusterId, Dot, Epoch, Stamp};
 
 fn entry((position, has_value): (&Position, &bool)) -> DumpEntry {
@@ -93,7 +93,7 @@ fn a_page_in_another_order_or_without_progress_is_not_merged() {
 
 #[test]
 fn only_owners_that_keep_their_copies_meanwhile_answer_for_a_sector() {
-    let settings = KeyspaceSettings::majority(3);
+    let (id, settings) = (KeyspaceId::default(), KeyspaceSettings::majority(3));
     let listed: BTreeSet<NodeId> = (1..=6).map(NodeId).collect();
     let table = |slots: [Slot; 3]| {
         let sector = Sector { conf_epoch: Epoch(1), slots: slots.to_vec() };
@@ -101,12 +101,14 @@ fn only_owners_that_keep_their_copies_meanwhile_answer_for_a_sector() {
     };
     let settled = |nodes: [u32; 3]| table(nodes.map(|node| Slot::Settled(NodeId(node))));
     let first = settled([1, 2, 3]);
-    let uncertain = |last: &Table| uncertain_sectors((&first, last), (settings, 3), &listed);
+    let uncertain = |last: &Table| uncertain_sectors((&first, last), (id, settings), &listed);
     assert_eq!(uncertain(&first), 0);
     assert_eq!(uncertain(&settled([1, 4, 3])), 0);
     assert_eq!(uncertain(&settled([1, 4, 5])), 1);
-    assert_eq!(uncertain_sectors((&first, &first), (settings, 1), &listed), 1, "two have dropped theirs");
+    let mut lowered = first.clone();
+    lowered.keyspaces.get_mut(&id).unwrap().settings = KeyspaceSettings::majority(1);
+    assert_eq!(uncertain(&lowered), 1, "two have dropped theirs");
     let moving = |old, new| Slot::Moving { old: NodeId(old), new: NodeId(new), since: Epoch(1) };
     assert_eq!(uncertain(&table([moving(1, 4), moving(2, 5), moving(3, 6)])), 0, "all have it yet");
-    assert_eq!(uncertain_sectors((&first, &first), (settings, 3), &BTreeSet::from([NodeId(1)])), 1);
+    assert_eq!(uncertain_sectors((&first, &first), (id, settings), &BTreeSet::from([NodeId(1)])), 1);
 }

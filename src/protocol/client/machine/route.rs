@@ -155,7 +155,8 @@ impl Route {
         let table = self.table.as_ref()?;
         let keyspace = table.keyspace(&terms.keyspace);
         let n = usize::from(keyspace.map_or(table.n, |(_, keyspace)| keyspace.settings.n));
-        let sector = table.sector(table.sector_of(&terms.key));
+        let sector =
+            table.home_sector((keyspace.map(|(id, _)| id).unwrap_or_default(), table.sector_of(&terms.key)));
         // Strong requests go to the leader first. Reads with R = 1 need no leader, and would only add to its load.
         let led = keyspace.filter(|(id, _)| id.is_strong() && terms.quorum != 1);
         let mut leaders = led.map(|(id, _)| sector.leaders(id, n));

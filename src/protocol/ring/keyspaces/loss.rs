@@ -124,9 +124,8 @@ impl Table {
     /// Whether a majority of a shard's copies is lost, if `lack` is true for the nodes that have lost their data. For a
     /// copy that is moving, only the old node matters, because every write that counted for that copy is stored there.
     #[doc(hidden)]
-    pub fn has_lost_majority(&self, (id, sector): Shard, lack: impl Fn(NodeId) -> bool) -> bool {
-        let n = usize::from(self.copies_of(id).now);
-        2 * self.sector(sector).holders(n).filter(|&holder| lack(holder)).count() > n
+    pub fn has_lost_majority(&self, shard: Shard, lack: impl Fn(NodeId) -> bool) -> bool {
+        2 * self.holders_of(shard).filter(|&holder| lack(holder)).count() > self.copies_of(shard.0).now.into()
     }
 
     /// Whether the table already records that these holders have lost a shard: either the shard is refused, or the loss
@@ -142,8 +141,8 @@ impl Table {
 
     /// Records a loss as of this table's epoch. If an earlier loss has not been accepted yet, the two are merged.
     ///
-    /// The `conf_epoch` of refused sectors is set to this epoch, so that a leader with an older table cannot serve them
-    /// once they are repaired.
+    /// The `conf_epoch` of the refused shards is set to this epoch, so that a leader with an older table cannot serve
+    /// them once they are repaired.
     #[doc(hidden)]
     pub fn record_loss(&mut self, id: KeyspaceId, copies: &LostCopies, planted: Planted) {
         if !self.records_losses(id) {
@@ -153,14 +152,19 @@ impl Table {
         let all = self.unaccepted_loss(id).map(|loss| loss.copies.clone()).unwrap_or_default().and(copies);
         self.losses.insert(id, Loss { epoch, copies: all, is_refused });
         if is_refused && !planted.is(Mutant::LossWithoutEpoch) {
-            let sectors = (0..=u16::MAX).map(SectorId).zip(&mut self.sectors);
-            sectors.filter(|it| copies.sectors.contains(it.0)).for_each(|it| it.1.conf_epoch = epoch);
+            for sector in copies.sectors.iter() {
+                let home = usize::from(self.home_of((id, sector)).0);
+                self.sectors.get_mut(home).into_iter().for_each(|home| home.conf_epoch = epoch);
+            }
         }
     }
 
-    /// Whether a loss of this sector was recorded in the table's current epoch.
+    /// Whether a loss of a shard with this home was recorded in the table's current epoch.
     pub(in crate::ring) fn has_new_loss(&self, sector: SectorId) -> bool {
-        self.losses.values().any(|loss| loss.epoch == self.epoch && loss.copies.sectors.contains(sector))
+        self.losses
+            .iter()
+            .filter(|(_, loss)| loss.epoch == self.epoch)
+            .any(|(&id, loss)| self.shards_at(id, sector).any(|shard| loss.copies.sectors.contains(shard.1)))
     }
 
     /// Accepts a keyspace's loss. Fails if the loss was extended after `seen`, the epoch that the operator reviewed.

@@ -19,7 +19,7 @@ pub use limits::{KeyspaceLimits, LimitsChoice, WhenFull};
 pub use loss::{Loss, LostCopies, SectorSet};
 pub use state::{KeyspaceState, SEAL_LIFTED};
 
-use super::{Conflict, Durability, Keyspace, KeyspaceSettings, Level, NameError, Revision, Table};
+use super::{Conflict, Durability, Keyspace, KeyspaceSettings, Level, NameError, Placement, Revision, Table};
 use crate::limits::{FLUSH_DRAINING_MAX, FLUSH_IDS_MAX, KEYSPACE_IDS_MAX, KEYSPACES_MAX, REPLICAS_MAX};
 use crate::types::{Epoch, KeyspaceId};
 use std::fmt;
@@ -56,10 +56,12 @@ pub enum Edit {
     /// Change the keyspace's settings, but not its N. A different N is refused, because the sender may not know that N
     /// has changed.
     Set(KeyspaceSettings),
-    /// Change the keyspace's settings, including N. A different N only [begins](Table::is_resizing) the resize.
+    /// Change the keyspace's settings, including N. A different N only [begins](Table::is_redistributing) the resize.
     Resize(KeyspaceSettings),
     /// Set the keyspace's limits.
     Limit(KeyspaceLimits),
+    /// Change the keyspace's placement. This only [begins](Table::is_redistributing) the relocation.
+    Place(Placement),
 }
 
 /// The keyspace settings given on a command line or in an HTTP query. A setting that was not given is `None`.
@@ -180,6 +182,7 @@ impl Table {
                 return Err(KeyspaceError::Invalid(text.to_owned()));
             }
             Edit::AcceptLoss(seen) => return self.accept_loss(id, *seen),
+            Edit::Place(placement) => return self.place(id, *placement),
             Edit::Seal(name) if *name != before.name => {
                 return Err(KeyspaceError::NotNow(SEAL_LIFTED.to_owned()));
             }
@@ -241,7 +244,7 @@ impl Table {
     }
 
     /// Whether a flush may replace the keyspace with an empty one. It may not if few keyspace ids are left, if there
-    /// are too many keyspaces or too many are draining, or while the keyspace's number of copies changes.
+    /// are too many keyspaces or too many are draining, or while the keyspace's number of copies or placement changes.
     #[doc(hidden)]
     #[must_use]
     pub fn may_replace(&self, id: KeyspaceId) -> bool {
@@ -253,11 +256,11 @@ impl Table {
             && self.unused_id(true).is_ok_and(is_spare)
             && self.draining().count() < FLUSH_DRAINING_MAX
             && self.keyspaces.len() < KEYSPACES_MAX
-            && !self.resize.next.contains_key(&id)
+            && !self.redistributes(id)
     }
 
-    /// Deletes a strong keyspace, and creates an empty one with the same name, settings, limits and origin. Returns the
-    /// new id, or `None` unless a flush [may replace](Self::may_replace) the keyspace.
+    /// Deletes a strong keyspace, and creates an empty one with the same name, settings, limits, home and origin.
+    /// Returns the new id, or `None` unless a flush [may replace](Self::may_replace) the keyspace.
     pub fn replace_keyspace(&mut self, id: KeyspaceId) -> Option<KeyspaceId> {
         let keyspace = self.keyspaces.get(&id).filter(|_| self.may_replace(id))?.clone();
         let (successor, limits) = (self.unused_id(true).ok()?, self.limits_of(id));
@@ -266,6 +269,9 @@ impl Table {
         self.keyspaces.insert(successor, keyspace);
         self.set_limits(successor, limits);
         self.states.insert(successor, state);
+        if let Some(&home) = self.homes.now.get(&id) {
+            self.homes.now.insert(successor, home);
+        }
         Some(successor)
     }
 
@@ -351,6 +357,7 @@ impl Table {
             | Edit::AcceptLoss(_)
             | Edit::Set(_)
             | Edit::Resize(_)
+            | Edit::Place(_)
             | Edit::Limit(_) => Err(KeyspaceError::Deleted),
         }
     }
@@ -366,12 +373,14 @@ impl Table {
             self.losses.remove(&id);
             self.resize.first_n.remove(&id);
             self.cancel_resize(|changing, _| changing == id);
+            self.cancel_relocations(|changing| changing == id);
         }
         if let Some(after) = after {
             self.keyspaces.insert(id, after);
         } else {
             self.keyspaces.remove(&id);
             self.states.remove(&id);
+            self.homes.now.remove(&id);
         }
     }
 

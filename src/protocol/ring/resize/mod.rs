@@ -5,21 +5,22 @@
 //! ^-------------------'cancel
 //! ```
 //! Each step raises every sector's `conf_epoch`. The settings stay the old ones until the end, so only nodes with
-//! complete copies coordinate and lead. No sector moves meanwhile.
+//! complete copies coordinate and lead. No sector moves meanwhile. A [relocation](super::placement) is streamed,
+//! reported and ended together with the resizes, and *redistribution* means either.
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use super::plan::widen;
-use super::{KeyspaceError, KeyspaceSettings, Level, MemberState, Sector, Slot, Table};
+use super::{KeyspaceError, KeyspaceSettings, Level, MemberState, Sector, Table};
 use crate::types::{Epoch, KeyspaceId, NodeId, SectorId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The table's record of resizes, which are changes of a keyspace's number of copies.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Resize {
-    /// The epoch in which a resize last began or ended, unused slots were dropped, or a strong keyspace's durability
-    /// changed; 0 if never.
+    /// The epoch in which a resize or a relocation last began or ended, unused slots were dropped, or a strong
+    /// keyspace's durability changed; 0 if never.
     pub epoch: Epoch,
     /// The keyspaces that are being resized, with the settings that they will have afterwards.
     pub next: BTreeMap<KeyspaceId, KeyspaceSettings>,
@@ -97,35 +98,55 @@ impl Table {
         self.copies_of(KeyspaceId(0)).next
     }
 
-    /// Whether some keyspace's number of copies is changing.
+    /// Whether some keyspace's number of copies or placement is changing.
     #[inline]
     #[must_use]
-    pub fn is_resizing(&self) -> bool {
-        !self.resize.next.is_empty()
+    pub fn is_redistributing(&self) -> bool {
+        !(self.resize.next.is_empty() && self.homes.next.is_empty())
     }
 
-    /// The nodes that store a keyspace whose number of copies is changing, and are not evicted.
+    /// Whether this keyspace's number of copies or placement is changing.
+    #[inline]
     #[must_use]
-    pub fn resizing_owners(&self) -> BTreeSet<NodeId> {
-        let slots = self.resize.next.keys().map(|&id| self.copies_of(id).stored()).max().unwrap_or(0);
-        let owners = self.sectors.iter().flat_map(|sector| sector.holders(slots.into()));
+    pub fn redistributes(&self, id: KeyspaceId) -> bool {
+        self.resize.next.contains_key(&id) || self.homes.next.contains_key(&id)
+    }
+
+    /// The nodes that store a keyspace that is being redistributed, and are not evicted.
+    #[must_use]
+    pub fn redistributing_owners(&self) -> BTreeSet<NodeId> {
+        let mut slots = BTreeSet::new();
+        for &id in self.resize.next.keys().chain(self.homes.next.keys()) {
+            let is_at_home = self.homes.now.contains_key(&id) && !self.homes.next.contains_key(&id);
+            slots.insert((is_at_home.then(|| self.home_of((id, SectorId(0)))), self.copies_of(id).stored()));
+        }
+        let owners = slots.into_iter().flat_map(|(home, n)| {
+            self.sector_ids().flat_map(move |sector| self.sector(home.unwrap_or(sector)).holders(n.into()))
+        });
         owners.filter(|&node| !self.is_lost(node)).collect()
     }
 
-    /// The transfers that a sector needs before the resize can finish: the keyspaces to send, by source and target
-    /// node. An acknowledged write may be on any current owner, so each current owner sends to each future owner.
+    /// The transfers that a sector needs before the redistributions can finish: the keyspaces to send, in order, by
+    /// source and target node. In a resize, an acknowledged write may be on any current owner, so each current owner
+    /// sends to each future owner.
     #[must_use]
-    pub fn resize_streams(&self, sector: SectorId) -> BTreeMap<(NodeId, NodeId), Vec<KeyspaceId>> {
-        let living = |n| self.slots(sector, n).iter().map(Slot::holder).filter(|&node| !self.is_lost(node));
+    pub fn redistribution_streams(&self, sector: SectorId) -> BTreeMap<(NodeId, NodeId), Vec<KeyspaceId>> {
         let mut streams = BTreeMap::<_, Vec<_>>::new();
         for &id in self.resize.next.keys() {
-            let copies = self.copies_of(id);
+            let (copies, owners) = (self.copies_of(id), self.home_sector((id, sector)));
+            let living = |n: u8| owners.holders(n.into()).filter(|&node| !self.is_lost(node));
             for source in living(copies.now) {
                 for target in living(copies.next).filter(|&target| target != source) {
                     streams.entry((source, target)).or_default().push(id);
                 }
             }
         }
+        for &id in self.homes.next.keys() {
+            for ends in self.relocation_streams((id, sector)) {
+                streams.entry(ends).or_default().push(id);
+            }
+        }
+        streams.values_mut().for_each(|ids| ids.sort_unstable());
         streams
     }
 
@@ -145,8 +166,9 @@ impl Table {
             .collect()
     }
 
-    /// Completes all resizes: each resized keyspace gets its new settings.
-    pub fn finish_resize(&mut self) {
+    /// Completes all redistributions: each resized keyspace gets its new settings, and each relocated one its new home.
+    pub fn finish_redistribution(&mut self) {
+        self.finish_relocations();
         for (id, next) in std::mem::take(&mut self.resize.next) {
             if let Some(keyspace) = self.keyspaces.get_mut(&id) {
                 self.resize.first_n.entry(id).or_insert(keyspace.settings.n);
@@ -188,6 +210,7 @@ impl Table {
         if self.keyspaces.get(&id).is_some_and(|keyspace| keyspace.settings.durability != next.durability) {
             return Err(KeyspaceError::Invalid("change n and the durability one after the other".to_owned()));
         }
+        self.check_not_relocating(id)?;
         self.check_may_resize(next.n).map_err(KeyspaceError::NotNow)?;
         if next.n > self.n {
             self.n = next.n;
@@ -200,7 +223,8 @@ impl Table {
         Ok(())
     }
 
-    /// Whether sectors are moving, or soon will because a member is leaving or evicted. No resize may begin meanwhile.
+    /// Whether sectors are moving, or soon will because a member is leaving or evicted. No redistribution may begin
+    /// meanwhile.
     #[must_use]
     pub fn has_moves_to_end(&self) -> bool {
         let goes = |state| matches!(state, MemberState::Leaving | MemberState::Lost);

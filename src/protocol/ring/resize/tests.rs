@@ -3,13 +3,13 @@
 
 use super::*;
 use crate::ring::change::{enact, give_up, stage};
-use crate::ring::{Change, ChangeError, Edit, Fault, Member, check_descent, plan, validate};
+use crate::ring::{Change, ChangeError, Edit, Fault, Member, Slot, check_descent, plan, validate};
 use crate::types::{ClusterId, DiskUuid};
 use crate::wire::{client_table, decode_table, encode_table};
 
 const DEFAULT: KeyspaceId = KeyspaceId(0);
 
-fn cluster(n: u8, nodes: u32, zones: u32) -> Table {
+pub(in crate::ring) fn cluster(n: u8, nodes: u32, zones: u32) -> Table {
     let mut table = Table::new(ClusterId(1), n, 64);
     for id in 1..=nodes {
         let zone = id.checked_rem(zones).map(|zone| zone.to_string()).unwrap_or_default();
@@ -23,12 +23,13 @@ fn cluster(n: u8, nodes: u32, zones: u32) -> Table {
 
 /// Returns the table of the next epoch, with `change` applied. Asserts that it is valid, and unchanged by encoding and
 /// decoding.
-fn after(table: &Table, change: impl FnOnce(&mut Table)) -> Table {
+pub(in crate::ring) fn after(table: &Table, change: impl FnOnce(&mut Table)) -> Table {
     let mut next = Table { epoch: Epoch(table.epoch.0 + 1), ..table.clone() };
     change(&mut next);
     next.drop_unused_slots();
     assert_eq!(validate(table, &next, &BTreeSet::new()), Ok(()));
-    assert_eq!(decode_table(client_table(&encode_table(&next))).unwrap().resize, next.resize);
+    let told = decode_table(client_table(&encode_table(&next))).unwrap();
+    assert_eq!((&told.resize, &told.homes), (&next.resize, &next.homes));
     next
 }
 
@@ -46,7 +47,7 @@ fn new_slots_are_placed_so_that_nothing_has_to_move_afterwards() {
         [(1, 3, 3, 0), (1, 3, 7, 0), (1, 3, 6, 3), (3, 5, 9, 3), (2, 7, 8, 0), (1, 3, 5, 2)]
     {
         let before = cluster(n, nodes, zones);
-        let grown = after(&changing(&before, next), Table::finish_resize);
+        let grown = after(&changing(&before, next), Table::finish_redistribution);
         assert!(
             before.sectors.iter().zip(&grown.sectors).all(|(old, new)| new.slots.starts_with(&old.slots))
         );
@@ -63,7 +64,7 @@ fn a_node_that_was_away_follows_any_later_table_and_the_first_n_stays() {
     let mut tables = vec![cluster(1, 5, 0)];
     for n in [3, 5, 3, 1, 2] {
         let joint = changing(tables.last().unwrap(), n);
-        let done = after(&joint, Table::finish_resize);
+        let done = after(&joint, Table::finish_redistribution);
         assert_eq!((done.n, done.copies_of(DEFAULT), done.first_n(DEFAULT)), (n, Copies::steady(n), 1));
         tables.extend([joint, done]);
     }
@@ -78,7 +79,7 @@ fn a_node_that_was_away_follows_any_later_table_and_the_first_n_stays() {
 fn n_does_not_change_in_one_table() {
     let table = cluster(3, 3, 0);
     let mut skipping = changing(&table, 1);
-    skipping.finish_resize();
+    skipping.finish_redistribution();
     assert_eq!(validate(&table, &skipping, &BTreeSet::new()), Err(Fault::Resize(DEFAULT)));
 }
 
@@ -87,7 +88,7 @@ fn an_eviction_cancels_only_a_change_to_fewer_copies() {
     let evicted = |n| after(&changing(&cluster(3, 6, 0), n), |next| give_up(next, NodeId(1)));
     assert_eq!(evicted(1).copies_of(DEFAULT), Copies::steady(3));
     let growing = evicted(5);
-    assert!(growing.is_resizing() && !growing.resizing_owners().contains(&NodeId(1)));
+    assert!(growing.is_redistributing() && !growing.redistributing_owners().contains(&NodeId(1)));
 }
 
 #[test]
@@ -120,7 +121,7 @@ fn a_deleted_keyspace_stops_changing_and_gives_its_slots_back() {
         after(&table, |next| next.edit_keyspace(id, &Edit::Resize(KeyspaceSettings::majority(3))).unwrap());
     assert_eq!((joint.n, joint.usual_n(), joint.clone().replace_keyspace(id)), (3, 1, None));
     let deleted = after(&joint, |next| next.edit_keyspace(id, &Edit::Delete).unwrap());
-    assert_eq!((deleted.n, deleted.is_resizing()), (1, false));
+    assert_eq!((deleted.n, deleted.is_redistributing()), (1, false));
 }
 
 #[test]
@@ -135,7 +136,7 @@ fn a_narrower_keyspace_that_repeats_a_zone_is_named() {
 
 #[test]
 fn settings_that_were_read_before_a_change_of_n_do_not_undo_it() {
-    let mut table = after(&changing(&cluster(1, 3, 0), 3), Table::finish_resize);
+    let mut table = after(&changing(&cluster(1, 3, 0), 3), Table::finish_redistribution);
     let refusal = table.edit_keyspace(DEFAULT, &Edit::Set(KeyspaceSettings::majority(1))).unwrap_err();
-    assert!(refusal.to_string().contains("has n 3, not 1") && !table.is_resizing(), "{refusal}");
+    assert!(refusal.to_string().contains("has n 3, not 1") && !table.is_redistributing(), "{refusal}");
 }

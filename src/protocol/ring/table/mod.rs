@@ -12,7 +12,7 @@ pub use hosts::Host;
 pub use staged::Change;
 
 use super::hash::sector_of;
-use super::{KeyspaceLimits, KeyspaceState, Level, Loss, Managers, Resize};
+use super::{Homes, KeyspaceLimits, KeyspaceState, Level, Loss, Managers, Resize};
 use crate::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PROFILE_KEY_BYTES_MAX, PROFILE_VALUE_BYTES_MAX, REPLICAS_MAX,
     VALUE_BYTES_MAX,
@@ -213,6 +213,8 @@ pub struct Table {
     pub losses: BTreeMap<KeyspaceId, Loss>,
     /// The changes of keyspaces' numbers of copies.
     pub resize: Resize,
+    /// The keyspaces that are together on one set of owners, and the changes of placements.
+    pub homes: Homes,
     /// The owners of each sector. The number of sectors is a power of two.
     pub sectors: Vec<Sector>,
     /// Changes that an operator has staged, in order.
@@ -402,6 +404,7 @@ impl Table {
             states: BTreeMap::new(),
             losses: BTreeMap::new(),
             resize: Resize::default(),
+            homes: Homes::default(),
             sectors: vec![Sector::default(); count],
             staged: Vec::new(),
             holders: Holders::default(),
@@ -415,6 +418,11 @@ impl Table {
         sector_of(key, self.sectors.len())
     }
 
+    /// The ids of all sectors, in order.
+    pub fn sector_ids(&self) -> impl Iterator<Item = SectorId> + Clone + use<> {
+        (0..=u16::MAX).map(SectorId).take(self.sectors.len())
+    }
+
     /// A sector's owners; empty for an id beyond the table.
     #[inline]
     #[must_use]
@@ -423,7 +431,7 @@ impl Table {
         self.sectors.get(usize::from(id.0)).unwrap_or(&NONE)
     }
 
-    /// The slots that hold a keyspace's copies of a sector: its first `n`.
+    /// A sector's first `n` slots. For the owners of a keyspace that may be together, see [`slots_of`](Self::slots_of).
     #[inline]
     #[must_use]
     pub fn slots(&self, id: SectorId, n: u8) -> &[Slot] {
@@ -494,17 +502,17 @@ impl Table {
         self.sectors.first().is_some_and(|sector| !sector.slots.is_empty())
     }
 
-    /// Whether data is being transferred: a slot is moving, or a keyspace is being resized.
+    /// Whether data is being transferred: a slot is moving, or a keyspace is being resized or relocated.
     #[inline]
     #[must_use]
     pub fn is_moving(&self) -> bool {
-        self.is_resizing() || self.sectors.iter().any(Sector::is_moving)
+        self.is_redistributing() || self.sectors.iter().any(Sector::is_moving)
     }
 
-    /// The number of sectors whose data is being transferred. During a resize, that is all of them.
+    /// The number of sectors whose data is being transferred. During a resize or a relocation, that is all of them.
     #[must_use]
     pub fn moving_sectors(&self) -> usize {
-        self.sectors.iter().filter(|sector| self.is_resizing() || sector.is_moving()).count()
+        self.sectors.iter().filter(|sector| self.is_redistributing() || sector.is_moving()).count()
     }
 
     /// The nodes that must stream the data of a moving copy. That is its old node or, if that node is evicted, all

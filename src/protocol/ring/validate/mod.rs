@@ -30,6 +30,9 @@ pub enum Fault {
     /// A keyspace's number of copies changes without an intermediate table, while slots move, or to more than the
     /// sectors have slots.
     Resize(KeyspaceId),
+    /// A keyspace's placement changes without new epochs of the sectors, while slots move, or to other owners without
+    /// an intermediate table.
+    Placement(KeyspaceId),
     /// A changed sector does not have N slots.
     Copies(SectorId),
     /// A node is in a sector twice.
@@ -73,6 +76,7 @@ pub fn validate(before: &Table, after: &Table, away: &BTreeSet<NodeId>) -> Resul
         return Err(Fault::MemberMissing(node));
     }
     check_resize(before, after)?;
+    check_placements(before, after)?;
     // When sectors get their first owners, unreachable members are given sectors too, so no member is treated as away.
     let nobody = BTreeSet::new();
     let away = if before.is_serving() { away } else { &nobody };
@@ -131,6 +135,24 @@ fn check_resize(before: &Table, after: &Table) -> Result<(), Fault> {
         skips || is.stored() > after.n || (is.is_changing() && after.moves() > 0)
     };
     after.keyspaces.keys().copied().find(is_wrong).map_or(Ok(()), |id| Err(Fault::Resize(id)))
+}
+
+/// Checks that a keyspace gets other owners only after a table that had both placements, and that no copy moves
+/// meanwhile.
+fn check_placements(before: &Table, after: &Table) -> Result<(), Fault> {
+    let is_wrong = |&id: &KeyspaceId| {
+        let [was, is] =
+            [before, after].map(|it| (it.homes.now.get(&id).copied(), it.homes.next.get(&id).copied()));
+        let holders = |home: Option<SectorId>, sector| {
+            BTreeSet::from_iter(after.sector(home.unwrap_or(sector)).holders(after.copies_of(id).now.into()))
+        };
+        let keeps_owners =
+            || after.sector_ids().all(|sector| holders(was.0, sector) == holders(is.0, sector));
+        let skips = was.0 != is.0 && was.1 != Some(is.0) && !keeps_owners();
+        skips || (was != is && after.resize.epoch != after.epoch) || (is.1.is_some() && after.moves() > 0)
+    };
+    let mut known = after.keyspaces.keys().copied().filter(|id| before.keyspaces.contains_key(id));
+    known.find(is_wrong).map_or(Ok(()), |id| Err(Fault::Placement(id)))
 }
 
 /// A member's zone, if it has one and is eligible to own sectors.
@@ -272,6 +294,7 @@ impl fmt::Display for Fault {
             Fault::MemberMissing(node) => write!(f, "node {node} is missing"),
             Fault::KeyspaceMissing(id) => write!(f, "keyspace {} is missing, or is another one", id.0),
             Fault::Resize(id) => write!(f, "keyspace {} would change its number of copies unsafely", id.0),
+            Fault::Placement(id) => write!(f, "keyspace {} would change its placement unsafely", id.0),
             Fault::Copies(sector) => write!(f, "sector {sector} has a wrong number of slots"),
             Fault::NodeTwice(sector, node) => write!(f, "sector {sector} has node {node} twice"),
             Fault::MayNotOwn(sector, node) => {

@@ -54,7 +54,7 @@ messages! {
         0x54 as CONFIRM => Confirm(questions),
         0x55 => Propose(proposals: List<BATCH_REQUESTS_MAX>),
         0x56 => Tend { shard, stale: List<REAPED_AT_ONCE, OneKey> },
-        0x57 => ConfirmArrival(places: List<KEYSPACES_MAX>),
+        0x57 => ConfirmArrival(places: List<SECTORS_MAX>),
         0xf9 => OfferCopies { roots: List<KEYSPACES_MAX>, enforced },
         0x58 => AskTime(asked),
         0x59 => Steps(steps: List<BATCH_REQUESTS_MAX>),
@@ -71,6 +71,7 @@ messages! {
         0xd4 => Wait(notes: List<WAIT_NOTES_MAX>),
         0xd6 => Post(post),
         0xd7 => Usage { keyspace, share, read: List<READS_TOLD_MAX> },
+        0xfa => Busy { owners: List<MEMBERS_MAX>, ms },
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),

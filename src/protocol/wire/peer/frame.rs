@@ -8,7 +8,7 @@
 //! An entry whose length is 0 ends after that length. It names a key that was read, and that the frame leaves
 //! unchanged. A frame is encoded once, and the same bytes are sent, logged and merged.
 
-use crate::limits::{KEY_BYTES_MAX, STORED_VALUE_BYTES_MAX, STRONG_FRAME_BYTES_MAX};
+use crate::limits::{KEY_BYTES_MAX, LONG_FRAME_BYTES_MAX, STORED_VALUE_BYTES_MAX};
 use crate::types::{Ballot, Epoch, KeyspaceId, SectorId, Stamp, WallMs};
 use crate::wire::codec::{Cursor, DecodeError, Reader, Writer};
 use crate::wire::field::Field;
@@ -222,7 +222,7 @@ impl Field for Frame {
     }
 
     fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
-        Self::decode(reader.bytes(name, STRONG_FRAME_BYTES_MAX)?)
+        Self::decode(reader.bytes(name, LONG_FRAME_BYTES_MAX)?)
     }
 }
 

@@ -84,7 +84,8 @@ pub struct Heartbeat {
     /// Set while the node catches up after missing rounds of tombstone removal. It is the number (fence) of the last
     /// round that the node took part in.
     pub outdated_since: Option<Fence>,
-    /// Whether the node refuses puts for lack of memory. It is set only from level 11 on.
+    /// Whether the node refuses puts for lack of memory. It is always false while the cluster's protocol version (its
+    /// level) is below 11.
     pub lacks_memory: bool,
     pub vitals: Vitals,
     /// Whether the node has been away and has not caught up yet, so that other owners should lead its strong shards.
@@ -232,6 +233,13 @@ pub enum PeerRequest {
     Probe {
         /// The epoch of the sender's table.
         epoch: Epoch,
+    },
+    /// Announces a long step: these owners may answer nothing for `ms` milliseconds. With 0, the sender's step has
+    /// ended. It has no reply, and is sent from protocol level 11 on.
+    Busy {
+        /// The owners of the step's keys, the sender among them.
+        owners: Vec<NodeId>,
+        ms: u32,
     },
     /// Return the whole table.
     FetchTable,

@@ -73,7 +73,7 @@ pub const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         reason: "values are stored in another way, and reads are not tracked",
-        commands: "object|encoding object|refcount object|idletime memory|usage",
+        commands: "object|encoding object|refcount object|idletime memory|usage dump",
         explains: is_same_type,
     },
     Difference {

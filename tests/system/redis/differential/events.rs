@@ -28,7 +28,7 @@ fn commands_across_groups_cause_the_events_of_redis() {
 
 fn compare(nodes: usize) {
     let Some((_redis, addr)) = start_redis() else { return };
-    let mut cluster = Cluster::new(nodes, 1);
+    let mut cluster = Cluster::spread(nodes, 1);
     let addrs = [addr, addr_of(&mut cluster.nodes[0])];
     // Older ones lack some classes.
     let (is_current, mut sides) =

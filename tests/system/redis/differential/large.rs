@@ -50,7 +50,7 @@ fn large_collections_answer_as_in_redis() {
     let Some((_redis, addr)) = start_redis() else { return };
     let (_, is_current) = version_of(&addr);
     // On four nodes some keys have other owners than the rest.
-    let mut cluster = Cluster::new(4, 3);
+    let mut cluster = Cluster::spread(4, 3);
     let mut pair = Pair::connect("main", [addr, addr_of(&mut cluster.nodes[0])]);
     let (mut rng, mut tally) = (Rng::new(from_env("GTSTORE_SEED").unwrap_or(1)), Tally::default());
     let mut run = |pattern: &str, rng: &mut Rng| drop(pair.run(&mut tally, &draw(pattern, rng)));

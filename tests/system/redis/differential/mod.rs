@@ -68,7 +68,7 @@ fn compare(nodes: usize) {
     let Some((_redis, addr)) = start_redis() else { return };
     let (version, is_current) = version_of(&addr);
 
-    let mut cluster = Cluster::new(nodes, nodes.min(3));
+    let mut cluster = Cluster::spread(nodes, nodes.min(3));
     let addrs: Vec<_> = cluster.nodes.iter_mut().map(addr_of).collect();
     let seed = from_env("GTSTORE_SEED").unwrap_or(nodes as u64);
     let rounds = from_env("GTSTORE_REDIS_ROUNDS").unwrap_or(ROUNDS_DEFAULT);
@@ -102,9 +102,13 @@ fn rare(tally: &Tally, rounds: u64) -> Vec<&'static str> {
             [] => std::slice::from_ref(spec),
             subcommands => subcommands,
         });
-    // A single Redis has no CLUSTER, only Valkey has DELIFEQ, and help is prose.
-    let is_comparable =
-        |name: &&str| !name.starts_with("cluster|") && *name != "delifeq" && !name.ends_with("|help");
+    // A single Redis has no CLUSTER or SENTINEL, only Valkey has DELIFEQ, only we have NEXTEXPIRY, and help is prose.
+    let is_comparable = |name: &&str| {
+        !name.starts_with("cluster|")
+            && !name.starts_with("sentinel|")
+            && !["delifeq", "object|nextexpiry"].contains(name)
+            && !name.ends_with("|help")
+    };
     let names = specs.map(|spec| spec.name).filter(is_comparable);
     names.filter(|name| tally.runs.get(name).is_none_or(|runs| runs.0 < rounds)).collect()
 }

@@ -77,7 +77,7 @@ fn draw(pattern: &str, step: u64, rng: &mut Rng) -> Vec<String> {
 fn large_streams_answer_as_in_redis() {
     let Some((_redis, addr)) = start_redis() else { return };
     let is_current = Client::connect(&addr).unwrap().ask("XNACK").contains("wrong number of arguments");
-    let mut cluster = Cluster::new(4, 3);
+    let mut cluster = Cluster::spread(4, 3);
     let mut pair = Pair::connect("main", [addr, addr_of(&mut cluster.nodes[0])]);
     let (mut rng, mut tally) = (Rng::new(from_env("GTSTORE_SEED").unwrap_or(1)), Tally::default());
     for step in 1..=STEPS {

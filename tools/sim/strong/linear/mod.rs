@@ -165,7 +165,8 @@ impl Search {
         longer.into_iter().for_each(|prefix| self.visit(prefix));
     }
 
-    /// False if `op` appends a text that was read, but no read begins with the resulting value.
+    /// Whether an append can take effect at this point. If some client has read its text, the value after the append
+    /// must be a prefix of a value that was read.
     fn is_as_read(&self, op: &Op, after: &State) -> bool {
         let (Event::Done(command, _) | Event::Unknown(command)) = &op.event else { return true };
         let (Action::Append(text), Some(value)) = (&command.action, &after.value) else { return true };

@@ -134,7 +134,8 @@ impl Books {
             return transfer(writer, stage);
         }
         if writer == TELLERS {
-            // With a condition, an attempt whose outcome is unknown cannot overwrite a later number.
+            // The put is conditional on the key's previous number, so that a delayed attempt cannot overwrite a later
+            // one.
             let (next, name) = (self.told.baton + 1, |number: u64| Bytes::from(number.to_string()));
             let before = next.checked_sub(BATONS).filter(|&before| before > 0);
             let condition = before.map_or(Condition::Absent, |before| Condition::Value(name(before)));

@@ -51,7 +51,8 @@ impl Loss {
         let mut site = self.prepare(seed, Settings { source: SOURCE.into(), ..settings })?;
         site.books.is_writing = true;
         site.pass(500)?;
-        // The rule for a source that records no losses only guards a copy that has caught up.
+        // Let the mirror catch up first. If the source does not record its loss, the mirror protects only a copy that
+        // has caught up.
         while !site.has_caught_up {
             insist(site.stage.now_ms() < CATCH_UP_MS, || "the mirror does not catch up".to_owned())?;
             // Without a write, the mirror would be stopped at once if the copy is equal already.

@@ -273,7 +273,8 @@ impl Run {
         self.fault = Some((Fault::Down(proc), self.stage.world.now_us + 300_000));
         self.work(100, false)?;
         self.calm()?;
-        // A node that has restarted more than once reports a gap, and a start that was killed counts.
+        // A reset is allowed if the node has restarted more than once, since it then reports a gap in its changes. A
+        // start that was killed counts as a restart.
         let may_reset = self.stage.world.procs[proc.0].had_killed_starts;
         insist(may_reset || resets(&self.clients) == before, || {
             "one crash has reset a watch of strong keys".to_owned()

@@ -9,6 +9,7 @@
 use super::scan::{self, Member, find};
 use crate::files::collection::{Element, Kind, Slice, parse_score, stream};
 use crate::limits::IMPORT_ELEMENTS_MAX;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::text::{EXPIRY, base64, from_base64, printable_json};
 use gtstore_protocol::types::WallMs;
 use serde_core::de::IgnoredAny;
@@ -120,7 +121,7 @@ fn element(kind: Kind, text: &[u8]) -> Option<Element> {
         let words =
             scan::elements(text).take(IMPORT_ELEMENTS_MAX + 1).map(bytes).collect::<Option<Vec<_>>>()?;
         let element = Some(Element::of_words(&words)).filter(|_| words.len() <= IMPORT_ELEMENTS_MAX);
-        return element.filter(|element| stream::restore(b"", element).is_some());
+        return element.filter(|element| stream::restore(b"", element, Level::NEWEST).is_some());
     }
     if !kind.has_pairs() {
         return Some(Element { name: bytes(text)?, value: None, expiry: None });

@@ -4,7 +4,6 @@ use super::collection;
 use super::scan::{self, Member, find};
 use crate::files::lifetime::{LIFETIME_FIELDS, Lifetime};
 use crate::files::record::{Content, Parsed, Record, Sink};
-use crate::limits::IMPORT_LINE_BYTES_MAX;
 use crate::options::{Choices, FileFormat};
 use gtstore_protocol::text::{from_base64, quoted};
 use gtstore_protocol::types::WallMs;
@@ -101,15 +100,6 @@ impl Fields {
             self.note_unused(member, sink);
         }
         Ok(Record { key, value, lifetime })
-    }
-
-    /// The error for a record that is too long, of which only `start` was kept. It names the key if `start` contains
-    /// it.
-    pub(super) fn too_long(&self, start: &[u8]) -> String {
-        let (members, _) = scan::members(start);
-        let key = bytes_of(&members, (&self.key, &self.key_base64), self.writer == Writer::Etcd);
-        let of_key = key.ok().flatten().map(|key| format!(" of {}", quoted(&key))).unwrap_or_default();
-        format!("the record{of_key} is longer than {IMPORT_LINE_BYTES_MAX} bytes")
     }
 
     fn lifetime(&self, members: &[Member<'_>]) -> Result<Option<Lifetime>, String> {

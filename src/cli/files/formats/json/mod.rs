@@ -8,9 +8,9 @@ pub(in crate::files) mod collection;
 mod fields;
 mod scan;
 
-use super::input::{Input, Sample, is_cut};
+use super::input::{Input, Sample};
 use crate::files::record::{Record, Sink, listed, refusal, refusal_at};
-use crate::limits::IMPORT_SKIPPED_BYTES_MAX;
+use crate::limits::IMPORT_RECORD_BYTES_MAX;
 use crate::options::{Choices, FileFormat};
 use fields::{Fields, Writer};
 use gtstore_protocol::text::quoted;
@@ -141,11 +141,8 @@ impl Json {
         let mut text = Vec::new();
         match self.layout {
             Layout::Lines => {
-                while let Some(line) = input.read_line_skipping(&mut text, IMPORT_SKIPPED_BYTES_MAX)? {
-                    if is_cut(&text) {
-                        input.end_gap();
-                        sink.at_line(line, Err(self.fields.too_long(&text)))?;
-                    } else if !matches!(text.trim_ascii(), [] | [0x1a]) {
+                while let Some(line) = input.read_line_within(&mut text, IMPORT_RECORD_BYTES_MAX)? {
+                    if !matches!(text.trim_ascii(), [] | [0x1a]) {
                         input.end_gap();
                         let parsed =
                             scan::object(&text).and_then(|members| self.fields.record(&members, sink));
@@ -191,10 +188,7 @@ impl Json {
     /// Reads one record of a document. Malformed JSON refuses the whole document.
     fn read_record(&self, input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
         let mut text = Vec::new();
-        let line = scan::read_value_skipping(input, &mut text, IMPORT_SKIPPED_BYTES_MAX)?;
-        if is_cut(&text) {
-            return sink.push(Err(self.fields.too_long(&text)));
-        }
+        let line = scan::read_value(input, &mut text)?;
         let parsed = match scan::object(&text) {
             Ok(members) => self.fields.record(&members, sink),
             Err(_) if scan::is_valid(&text) => fields::pair(&text),

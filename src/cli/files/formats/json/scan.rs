@@ -3,7 +3,7 @@
 
 use crate::files::formats::input::Input;
 use crate::files::record::refusal_at;
-use crate::limits::IMPORT_COLUMNS_MAX;
+use crate::limits::{IMPORT_COLUMNS_MAX, IMPORT_RECORD_BYTES_MAX};
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use serde_core::de::IgnoredAny;
 use serde_json::Value;
@@ -215,22 +215,13 @@ pub(super) fn next_token(input: &mut Input) -> io::Result<Option<u8>> {
 
 /// Reads the text of the next value. Returns the line on which it begins.
 pub(super) fn read_value(input: &mut Input, text: &mut Vec<u8>) -> io::Result<u64> {
-    read_value_skipping(input, text, 0)
-}
-
-/// Like [`read_value`], but a text that is too long may be cut by up to `skipped_max` bytes.
-pub(super) fn read_value_skipping(
-    input: &mut Input,
-    text: &mut Vec<u8>,
-    skipped_max: usize,
-) -> io::Result<u64> {
     let token = next_token(input)?;
     if matches!(token, None | Some(b'/' | b',' | b':' | b']' | b'}')) {
         return Err(unexpected(input, token, "a value"));
     }
     let (line, mut extent) = (input.line, Extent::default());
     text.clear();
-    if !input.read_until(text, skipped_max, |bytes| extent.end(bytes))? {
+    if !input.read_until(text, IMPORT_RECORD_BYTES_MAX, |bytes| extent.end(bytes))? {
         return Err(refusal_at(line, "the JSON is cut short: the value that begins here does not end"));
     }
     input.end_gap();

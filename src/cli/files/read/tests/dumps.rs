@@ -113,8 +113,8 @@ fn a_key_of_any_other_type_fails_alone() {
         let told = piped(snapshot_around(header, &[&[kind], b"\x01k", &value.concat()]));
         assert_eq!(told.says("record 2: \"k\" is ").pairs(), "a=1|b=2", "type {kind}");
     }
-    piped(snapshot_around("REDIS0012", &[b"\xf7\x81", TIME, TAGGED])).is("a=1|b=2");
-    piped(snapshot_around("REDIS0013", &[b"\xf3\x01meta", TAGGED])).is("a=1|b=2");
+    piped(snapshot_around("REDIS0012", &[b"\xf7\x81", TIME, TAGGED])).is("a=1|b=2").says("modules");
+    piped(snapshot_around("REDIS0013", &[b"\xf3\x01meta", TAGGED])).is("a=1|b=2").says("modules");
     piped(snapshot_around("VALKEY080", &[b"\xf3\x01j\x01\0\x05"])).is("a=1|b=2").says("Valkey").says("slots");
     piped(snapshot_around("VALKEY080", &[b"\x19\x01k"])).is_refused("unknown type (25)");
     piped(snapshot_around("VALKEY099", &[])).is_refused("of Valkey snapshots is not supported");

@@ -288,7 +288,7 @@ fn compressed_files_are_read_to_their_last_member_and_checked() {
 }
 
 #[test]
-fn a_json_record_that_is_too_long_fails_alone() {
+fn a_json_record_may_hold_a_string_as_long_as_those_of_redis_clients() {
     let long = format!(r#"{{"key":"long","value":"{}"}}"#, "x".repeat(9 << 20));
     let (first, last) = (r#"{"key":"a","value":"1"}"#, r#"{"key":"b","value":"2"}"#);
     for (text, place) in [
@@ -297,8 +297,8 @@ fn a_json_record_that_is_too_long_fails_alone() {
         (format!("[\n{first},\n{long},\n{last}\n]\n"), "record 2"),
     ] {
         let told = piped(text);
-        assert_eq!((told.pairs().as_str(), &told.refusal), ("a=1|b=2", &None), "{place}");
-        assert_eq!(told.failures, [format!("{place}: the record of \"long\" is longer than 8388608 bytes")]);
+        assert_eq!((told.records.len(), &told.refusal), (3, &None), "{place}");
+        assert!(told.records.iter().any(|record| record.weight() == 4 + (9 << 20)), "{place}");
     }
 }
 

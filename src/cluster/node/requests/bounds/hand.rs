@@ -22,7 +22,8 @@ pub(super) struct Hand {
     at: (SectorId, u32),
     /// The laps that have ended since the hand last picked a key; `None` before the first lap has ended.
     laps: Option<u8>,
-    /// The shards in which a removed key may have left pages, each with the tag at which the search for those goes on.
+    /// The shards in which a removed collection may have left its pages behind, each with the key hash at which the
+    /// search for those pages continues.
     bereft: BTreeMap<SectorId, u32>,
 }
 

@@ -132,8 +132,9 @@ impl Requests {
         Some(now.after_ms(1))
     }
 
-    /// Deletes the versions of an eventual key that this node has. The delete is sent as a retry, which replaces only
-    /// its context and has the lowest stamp above that. So a write that is on its way here survives.
+    /// Deletes the versions of an eventual key that this node has. The delete is marked as a retry, so it replaces only
+    /// the versions in its causal context, and is stamped just above them. A write that is still on its way here
+    /// therefore survives.
     fn delete(&mut self, shard: Shard, key: Key, outline: &Outline, env: &mut Env) {
         let Some(entry) = env.table().and_then(|table| table.keyspaces.get(&shard.0)) else { return };
         let terms = Terms { keyspace: entry.name.clone(), key: key.clone(), ..Terms::default() };

@@ -31,13 +31,16 @@ use super::request::{NotBegun, ReplyTo, Request, Step};
 use crate::disk_wait::DiskWait;
 use crate::env::Env;
 use crate::io::Lane;
-use crate::limits::{FORWARD_GRACE_MS, FORWARD_HOP_MS, FORWARD_LOOK_MS, REDIS_SCRIPT_PATIENCE_MS};
+use crate::limits::{
+    FORWARD_GRACE_MS, FORWARD_HOP_MS, FORWARD_LOOK_MS, LONG_STEP_REPLY_MS, REDIS_SCRIPT_PATIENCE_MS,
+};
 use crate::pending::{Event, Owner, RowId, Wait};
 use gtstore_engine::Loaded;
-use gtstore_protocol::limits::REPLICAS_MAX;
+use gtstore_protocol::limits::{LONG_STEP_MS, REPLICAS_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Instant, NodeId};
 use gtstore_protocol::version::Content;
+use gtstore_protocol::wire::client::v1::Payload;
 use gtstore_protocol::wire::client::{
     Action, Command, DataReply, DataRequest, DataResult, Provenance, Rejection, TraceRole, TraceStep, Write,
 };
@@ -239,7 +242,8 @@ impl Forward {
             false => self.checked.holders(env).collect(),
         };
         let open = holders.iter().copied().filter(|&node| !self.tried.contains(&node) && env.reaches(node));
-        // All forwarders must agree on who stands in for a leader, so its speed does not count.
+        // All forwarders must pick the same stand-in for a leader. So they take the first owner that answers probes,
+        // however slow it is.
         let is_prompt =
             |&node: &NodeId| if self.checked.needs_leader() { env.hears(node) } else { env.trusts(node) };
         open.clone().find(is_prompt).or_else(|| open.min_by_key(|&node| env.silence_ms(node)))
@@ -352,8 +356,8 @@ impl Forward {
         }
     }
 
-    /// Handles a leader that had no time for the request. The leader is asked again after a growing pause, but only in
-    /// the first third of the time allowed, since it tries a request however little time that has left.
+    /// Handles a leader's refusal for overload. The leader is asked again after a growing pause, but only in the first
+    /// third of the request's time. Later it would still begin the request, however little time is left to finish it.
     fn ask_leader_again(&mut self, env: &mut Env) -> Step {
         let now = env.now();
         let pause_ms = PAUSE_MS.max(now.micros_since(self.started) / 1000 / 4);
@@ -376,6 +380,7 @@ impl Forward {
 
     fn on_due(&mut self, env: &mut Env) -> Step {
         let now = env.now();
+        self.outlast_long_step(env);
         if now >= self.checked.deadline {
             return self.fail(env);
         }
@@ -383,8 +388,8 @@ impl Forward {
             if now >= until || !env.peers.is_heard_since(owner, asked_at) {
                 env.peers.pass_over(owner, now);
             }
-            // An eventual write must not begin after its retry. So its coordinator is not left before the time in which
-            // it may begin the write (`begin_ms`) is over.
+            // An eventual write must not begin after its own retry. So the forwarder does not try another owner until
+            // the time in which this one may begin the write (`begin_ms`) is over.
             let leaves_at =
                 if self.stays_with_leader(env) { asked_at } else { asked_at.after_ms(FORWARD_HOP_MS) };
             let check_at =
@@ -403,6 +408,19 @@ impl Forward {
             self.count_attempt();
         }
         self.ask_next(env)
+    }
+
+    /// Puts the deadline off while the leader is busy with a long step, which may be this request's own.
+    fn outlast_long_step(&mut self, env: &Env) {
+        let (now, soon) = (env.now(), env.now().after_ms(LONG_STEP_REPLY_MS));
+        if let Phase::Asking { owner, until, .. } = &mut self.phase
+            && self.checked.deadline < soon
+            && now < self.started.after_ms(LONG_STEP_MS)
+            && env.peers.is_busy(*owner, now)
+            && is_redis(&self.request)
+        {
+            (self.checked.deadline, *until) = (soon, soon);
+        }
     }
 
     /// Whether the request's own script may be why its leader is silent.
@@ -508,7 +526,13 @@ fn is_read(request: &DataRequest) -> bool {
         }
 }
 
-/// Whether a request is a batch with a script, or with another command that may work through any keys.
+/// Whether a request is a batch of Redis commands.
+fn is_redis(request: &DataRequest) -> bool {
+    matches!(request.borrowed().payload(), Some(Payload::Command(encoded)) if Command::is_redis(encoded))
+}
+
+/// Whether a request is a Redis batch with a script, or with another command that may use keys that it does not
+/// declare.
 fn has_script(request: &DataRequest) -> bool {
     let DataRequest::Put { write: Write { content: Content::Value(value), .. }, .. } = request else {
         return false;

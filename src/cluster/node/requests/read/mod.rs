@@ -55,7 +55,8 @@ pub(super) struct Read {
     enforced: Fence,
     own: Own,
     copies: Copies,
-    /// The memory of large copies, unless they are from the cache and the read is on time.
+    /// This read's share of the pool of memory for large values. Values from the cache need none until the read is
+    /// slow.
     share: Option<Share>,
     /// Owners that were asked, once for each time.
     asked: SmallVec<[NodeId; 4]>,
@@ -82,7 +83,8 @@ impl Request for Read {
     fn start(&mut self, env: &mut Env) -> Step {
         self.id = env.base.pending.begin(Owner::Requests);
         if env.now() >= self.checked.deadline {
-            // The read has used up its time in a batch. The refusal still counts the local copy.
+            // The read has used up its time in a batch, and is refused. The refusal reports this node as one replica
+            // that has answered.
             self.replies.accept(env.me());
             return self.on_due(env);
         }
@@ -117,7 +119,8 @@ impl Request for Read {
                 self.restart(env);
             }
             Event::Due => {
-                // A copy from the cache counts only once the read is slow, because the cache may drop it meanwhile.
+                // Values from the cache are charged to the memory pool only now that the read is slow. The cache may
+                // drop them while the read waits, and the read alone then keeps them in memory.
                 let step = self.on_due(env);
                 return if step == Step::Wait { self.hold_copies(env) } else { step };
             }
@@ -208,7 +211,8 @@ impl Read {
     fn send(&mut self, to: NodeId, role: TraceRole, env: &mut Env) {
         self.trace.asked(env.now(), to, role);
         let kept = role == TraceRole::Fallback;
-        // If the local disk is the slow one, the reply "the same" would not help.
+        // If the local disk is slow, send no digest. The peer then sends its value, and does not just reply that its
+        // copy is the same.
         let is_disk_late = matches!(self.own, Own::Loading { .. }) && env.now() >= self.hedge_at;
         let message = PeerRequest::Read {
             time_left: env.base.time_left(self.checked.deadline),
@@ -246,7 +250,8 @@ impl Read {
                 self.replies.refuse(from);
                 self.ask_one_more(env);
             }
-            // Our table or a probe for the peer's fence has just been sent on the same link, and is handled first.
+            // The peer has an older table, or a newer reaping fence. Ask it again: this node has just sent its table,
+            // or a probe that fetches the fence, on the same link, and the peer handles that first.
             Err(Refusal::Behind(_) | Refusal::Fenced)
                 if self.to.is_some()
                     && self.asked.iter().filter(|&&node| node == from).count() < ASKS_MAX =>
@@ -295,7 +300,8 @@ impl Read {
         if self.to.is_some() || self.awaits_reply() { Step::Wait } else { Step::Done }
     }
 
-    /// Counts the copies with which the read waits on. If other reads hold too much already, it ends as overload.
+    /// Charges the values that the read holds while it waits to the memory pool. If other reads have filled the pool,
+    /// this read is refused as overload.
     fn hold_copies(&mut self, env: &mut Env) -> Step {
         let bytes = self.copies.bytes();
         if bytes <= self.share.as_ref().map_or(POOL_BYTES_FREE, Share::bytes) {
@@ -357,7 +363,8 @@ impl Read {
         let Some(to) = self.to.take() else { return };
         env.traffic.quorum_answered(env.base.now, self.started);
         self.linger_until = env.now().after_ms(SETTLE_MS);
-        // A refusal shows the count that fell short.
+        // A refusal reports the count that was too low: that of the replies, or that of the owners which could confirm
+        // the key's absence.
         let lacks_witnesses = matches!(result, DataResult::Refused(_)) && self.has_quorum();
         let by = self.trace.provenance(if lacks_witnesses { &self.witnesses } else { &self.replies });
         let reply = DataReply { by, result };

@@ -11,7 +11,7 @@ use gtstore_protocol::types::{Epoch, Key, KeyspaceId, SectorId, Shard, WallMs};
 use gtstore_protocol::wire::peer::{CopyPage, KeyCopy, Position, Refusal, Scan};
 use gtstore_values::register::{is_pinned, is_reserved};
 
-/// More keys than ever share a sector and a tag of 32 bits.
+/// An upper bound, in practice, on the number of keys in one sector that have the same 32-bit hash.
 const SAME_TAG_KEYS: usize = 64;
 
 #[derive(Debug, Default)]
@@ -232,7 +232,8 @@ fn state_of(keyspace: KeyspaceId, key: &[u8], outline: &Outline, now: Option<Wal
     let is_strong = keyspace.is_strong();
     match (sibling.expiry, now) {
         _ if is_strong && is_reserved(key) => State::Reserved,
-        // The lock may hold a write that is committed.
+        // A transaction's lock on the key may hold a committed write that is not applied yet, so only a read can
+        // decide.
         _ if is_strong && is_pinned(sibling.stamp) && !env.is_planted(Mutant::ListThroughLocks) => {
             State::Unsure
         }

@@ -19,8 +19,8 @@ use crate::io::{Lane, Output};
 use crate::limits::{FORWARD_HOP_MS, SCAN_NODES_MAX, SCAN_PAUSE_MS, SCAN_PAUSES_MAX, SCAN_REWRITES_MAX};
 use crate::pending::{Event, Owner, RowId, Wait};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{Table, tag_of};
-use gtstore_protocol::types::{Epoch, Instant, NodeId, RequestId, SectorId};
+use gtstore_protocol::ring::{Slot, Table, tag_of};
+use gtstore_protocol::types::{Epoch, Instant, NodeId, RequestId, SectorId, Shard};
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::local::{KeyPage, ListedKey};
 use gtstore_protocol::wire::peer::{CopyPage, KeyCopy, PeerReply, PeerRequest, Position, Scan};
@@ -57,8 +57,10 @@ enum Lack {
 
 impl Request for Gather {
     fn start(&mut self, env: &mut Env) -> Step {
-        let (owners, end) =
-            env.table().map(|table| next_owners(table, self.scan.from.sector)).unwrap_or_default();
+        let (owners, end) = env
+            .table()
+            .map(|table| next_owners(table, (self.scan.keyspace, self.scan.from.sector)))
+            .unwrap_or_default();
         self.awaited = owners.into_iter().filter(|&node| node != env.me() && env.reaches(node)).collect();
         self.end = end;
         let round_trip_ms = self.awaited.iter().map(|&node| env.peers.round_trip_ms(node)).max().unwrap_or(0);
@@ -207,8 +209,8 @@ impl Gather {
         Ok(KeyPage { keys, next })
     }
 
-    /// The number of a sector's owners that have listed it, if their pages are enough. None if equal copies prove
-    /// nothing, so that every key must be read.
+    /// The number of a sector's owners that have sent their keys, if their pages are enough to list the sector. `None`
+    /// if no majority agrees even with dead keys included, so that each key must be read to tell whether it exists.
     fn witnesses(&self, sector: SectorId, env: &Env) -> Result<Option<usize>, Lack> {
         let majority = env.base.view.majority((self.scan.keyspace, sector));
         let digest_of = |node| self.digest_of(node, sector);
@@ -234,16 +236,16 @@ impl Gather {
 }
 
 /// The owners of as many sectors from `first` on as one page may ask, and where those sectors end.
-fn next_owners(table: &Table, first: SectorId) -> (BTreeSet<NodeId>, Option<Position>) {
+fn next_owners(table: &Table, (keyspace, first): Shard) -> (BTreeSet<NodeId>, Option<Position>) {
     if table.present().count() <= SCAN_NODES_MAX {
         return (table.present().map(|(node, _)| node).collect(), None);
     }
     let mut owners = BTreeSet::new();
-    for (id, sector) in (0..=u16::MAX).map(SectorId).zip(&table.sectors).skip(first.0.into()) {
+    for sector in table.sector_ids().skip(first.0.into()) {
         if owners.len() >= SCAN_NODES_MAX {
-            return (owners, Some(Position { sector: id, tag: 0 }));
+            return (owners, Some(Position { sector, tag: 0 }));
         }
-        owners.extend(sector.nodes(usize::MAX));
+        owners.extend(table.slots_of((keyspace, sector)).iter().flat_map(Slot::nodes));
     }
     (owners, None)
 }

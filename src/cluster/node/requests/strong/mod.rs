@@ -70,7 +70,9 @@ use consensus::lead;
 use consensus::settle::Settlements;
 use consensus::sweep::{self, Sweep};
 use gtstore_engine::{HashedKey, Loaded, Prefetch};
-use gtstore_protocol::limits::{PENDING_ROWS_MAX, PREFETCHED_KEYS, REQUEST_TTL_MS, VALUE_BYTES_MAX};
+use gtstore_protocol::limits::{
+    LARGE_IN_FLIGHT_BYTES_MAX, PENDING_ROWS_MAX, PREFETCHED_KEYS, REQUEST_TTL_MS, VALUE_BYTES_MAX,
+};
 use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Shard};
 use gtstore_protocol::wire::client::{Rejection, RequestRef};
 use gtstore_protocol::wire::peer::{Address, PeerRequest, Step, StepReply, StepRequest};
@@ -151,7 +153,7 @@ impl Strong {
         let admitted = self.admit_step(from, &request, env);
         match admitted.and_then(|shard| Ok((shard, StepCall::new(from, request, shard, env)?))) {
             Ok((shard, step)) => {
-                env.traffic.heat.count(env.now(), shard.1);
+                env.count_load(shard);
                 self.look_by(step.last_start().unwrap_or(step.deadline));
                 self.jobs.add_step(shard, key, step, env);
             }
@@ -210,6 +212,16 @@ impl Strong {
         }
         self.leader.cells.drop_unused();
         self.account(env);
+        if env.peers.is_announcing(env.now()) && !self.has_long_work() {
+            env.end_busy();
+        }
+    }
+
+    /// Whether a long step has yet to run, or a frame of its size is on its way to the owners.
+    fn has_long_work(&self) -> bool {
+        self.settlements.is_busy()
+            || self.leader.flights.iter().any(|(_, flight)| flight.bytes > LARGE_IN_FLIGHT_BYTES_MAX)
+            || self.jobs.iter().any(|job| matches!(&job.work, Work::Call(call) if call.is_long))
     }
 
     /// Handles an event of a pending row of [`Owner::Strong`]. The resulting proposals are sent at the next

@@ -146,9 +146,9 @@ impl Phase {
         }
     }
 
-    /// Resends the steps that are due. A leader that answers probes keeps its steps, but needs repeats or it would drop
-    /// them. A whole transaction is not repeated there, because a refusal would then no longer prove that it has had no
-    /// effect.
+    /// Resends the steps that are due. Even a leader that answers probes is sent repeats, because it drops a step that
+    /// is not repeated. The exception is a `Step::Whole`, a complete transaction without locks: after a repeat, a
+    /// refusal would no longer prove that it has had no effect.
     pub(super) fn on_due(&mut self, outbox: &mut Outbox, env: &mut Env) {
         let now = env.now();
         if now >= self.deadline {
@@ -233,7 +233,8 @@ impl Phase {
 
     fn pause(&mut self, at: usize, reason: Rejection, env: &Env) {
         let pending = &mut self.steps[at];
-        // A leader that is only busy must not lose its term to the next owner.
+        // A busy leader is asked again, and the refusal is not counted as a failure. Asking the next owner would start
+        // an election.
         let is_busy = matches!(reason, Rejection::Overloaded | Rejection::Expired);
         (pending.state, pending.failures) =
             (State::Paused, pending.failures.saturating_add((!is_busy).into()));

@@ -12,8 +12,9 @@ use std::sync::Arc;
 /// Splits a transaction by key. One that `commits_at_once` may exceed the usual number of keys if it is a Redis MULTI,
 /// which has one batch of commands for each key.
 ///
-/// Also returns the transaction's home: the first key of the safest keyspace. The record lives in that key's shard, so
-/// that it needs no other owners. All attempts must find the same record, so a later change of N does not count.
+/// Also returns the transaction's home: the first key of its safest keyspace, judged by durability and then by N. The
+/// record that keeps the commit decision lives in that key's shard, so that it needs no other owners. All attempts must
+/// find the same record, so the keyspace's original N is used, whatever it is now.
 pub(super) fn split(
     transaction: Transaction,
     commits_at_once: bool,

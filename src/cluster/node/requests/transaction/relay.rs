@@ -29,7 +29,8 @@ impl Task for Relay {
     }
 
     fn on(&mut self, replies: Replies, _: &mut Env) -> Next {
-        // A relay's deadline is no reason for the coordinator to leave the leader.
+        // Report the relay's own timeout as `Expired`, which the coordinator takes for a busy leader. Otherwise it
+        // would turn to another owner.
         let refused = |reason| {
             StepReply::Refused(if reason == Rejection::Contended { Rejection::Expired } else { reason })
         };

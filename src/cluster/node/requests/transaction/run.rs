@@ -50,7 +50,8 @@ enum Kind {
     Reads,
     Writes,
     Prepares,
-    /// The transaction prepares as a voter. The number is the digest of the request.
+    /// The transaction is prepared as this node's vote in an external two-phase commit. The number is a hash of the
+    /// request, by which other nodes' votes for the same transaction are recognised.
     Votes(u64),
 }
 
@@ -255,7 +256,8 @@ impl Runner {
     /// all had their values at one moment.
     fn on_checked(&mut self, second: &[Trial], env: &mut Env) -> Next {
         let is_unchanged = |(&at, second): (&usize, &Trial)| {
-            // Other readers' locks change the stamp, too. It matters only where the version cannot tell.
+            // Compare stamps only where equal versions prove nothing: for an absent key, or one with an action. A stamp
+            // also changes when another reader locks the key, which is no real change.
             let part = &self.plan.parts[at];
             let needs_stamp = second.version == 0 || part.ops().any(|op| op.action.is_some());
             let first = self.trials[at].as_ref();
@@ -324,7 +326,8 @@ impl Runner {
         let Some(lowest) = self.trials.iter().position(Option::is_none) else {
             return if self.peeked.is_empty() { self.make_verdict(env) } else { self.peek() };
         };
-        // A run that cannot finish in time must not take a key, or it would make the runs behind it late too.
+        // An attempt that cannot finish in time must not lock another key, or the transactions that wait for that key
+        // would be late too.
         let phases = if is_busy && lowest + 1 < self.trials.len() { 2 } else { 1 };
         if (is_busy && asked == 1) || self.is_late(phases, env) {
             return self.give_up(Rejection::Contended, env);
@@ -348,8 +351,9 @@ impl Runner {
         !self.client.may_be_applied && env.now() > self.client.last_start(phases, env)
     }
 
-    /// Whether the request is a retry whose first attempt may have its record in another keyspace. That follows from a
-    /// rename or, if it has several keyspaces to choose from, from a change of durability.
+    /// Whether the request is a retry whose first attempt may have stored its commit decision in another keyspace. That
+    /// is possible after a rename. If the transaction has several keyspaces, it is also possible after a change of
+    /// durability, by which the keyspace for the decision is chosen.
     fn may_have_record_elsewhere(&self, env: &Env) -> bool {
         let (keys, stamp) = (&self.plan.keys, self.run.stamp);
         let has_choice = || keys.windows(2).any(|pair| pair[0].keyspace != pair[1].keyspace);
@@ -406,7 +410,8 @@ impl Runner {
         )
     }
 
-    /// Sends the verdict to the record. A read needs a verdict only to learn that it has kept all its locks.
+    /// Sends the commit decision to the transaction's record. A read-only transaction does that only to learn that no
+    /// other node has aborted it and broken its locks.
     fn propose(&mut self, mut verdict: Verdict, env: &mut Env) -> Next {
         if self.kind != Kind::Reads && self.is_late(0, env) {
             return self.give_up(Rejection::Contended, env);

@@ -66,7 +66,8 @@ impl Write {
             return Some(self.raise(higher, env));
         }
         let mut members = self.take(|member| above(member).is_some());
-        // Of several writes to one key the last is raised, and the others wait for that.
+        // Go from last to first. Of several writes to one key, only the last has its stamp raised, and the earlier ones
+        // wait for that.
         members.reverse();
         self.split(members, env, |write, env| write.advance(Some(Verdict::Reached), env));
         self.members.is_empty().then_some(Step::Done)

@@ -106,7 +106,8 @@ impl Write {
         self.tally.is_missing(node) || self.stands_in_for(node).is_some()
     }
 
-    /// Whether one fallback can serve the whole batch. Reads look for a hint at its sector's fallbacks, in order.
+    /// Whether all sectors of the batch have the same list of fallbacks, so that one fallback can take the whole batch.
+    /// A hint must go to a fallback of its own sector, because reads look for it there.
     pub(super) fn has_same_fallbacks(&self, env: &Env) -> bool {
         let first = env.base.view.fallbacks(self.checked.place.sector);
         self.members.iter().all(|member| env.base.view.fallbacks(member.place.sector) == first)

@@ -50,8 +50,8 @@ impl Mirrored {
         Ok(Self { stored, until })
     }
 
-    /// The plain write. Its stamp is at most `until`, so a mirror whose clock is ahead cannot outrank the writes after
-    /// a promotion.
+    /// The plain write. Its stamp is at most `until`, so a mirror whose clock is ahead cannot outrank the writes that
+    /// clients make once this cluster has been promoted.
     pub(in crate::requests) fn write<'a>(&'a self, command: &WriteRef<'_>) -> WriteRef<'a> {
         WriteRef {
             op: command.op,

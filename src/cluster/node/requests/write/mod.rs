@@ -293,7 +293,8 @@ impl Write {
     /// Offers the writes whose deadline is at or before `until` to the sampler.
     #[inline]
     fn note(&self, refusal: Option<Rejection>, until: Instant, env: &mut Env) {
-        // The first write is older than the batch if it has waited for the disk or for another owner.
+        // The first write is checked by itself too. It may be slower than its batch, if it has waited for the disk or
+        // for another owner before the batch began.
         let is_first_notable =
             || self.members.first().and_then(|it| it.to.as_ref()).is_some_and(|to| to.is_notable(env));
         if !env.traffic.sampler.may_pick(env.now().micros_since(self.started)) && !is_first_notable() {

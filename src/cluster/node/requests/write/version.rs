@@ -121,9 +121,9 @@ fn dead_siblings(checked: &Checked, held: &Outline, env: &Env) -> Vec<Dot> {
     held.siblings().iter().filter(|sibling| sibling.is_over(past)).map(|sibling| sibling.dot).collect()
 }
 
-/// The sibling for a new write. Its stamp is the client's, and so equal in every attempt, but above `replaced`. The
-/// ceiling is generous: if coordinators' clocks gave attempts different stamps, a later attempt could beat the write
-/// that replaced the first.
+/// The sibling for a new write. It gets the client's stamp, which is the same in every attempt, raised above `replaced`
+/// if necessary. Only a stamp that is far ahead of this node's clock is lowered. With a tight limit, coordinators would
+/// stamp attempts differently, and a later attempt could beat the write that replaced the first.
 #[inline]
 fn new_sibling<'a>(write: &WriteRef<'a>, dot: Dot, replaced: Stamp, env: &mut Env) -> SiblingRef<'a> {
     let wall = env.base.now.wall;
@@ -137,7 +137,8 @@ fn new_sibling<'a>(write: &WriteRef<'a>, dot: Dot, replaced: Stamp, env: &mut En
 #[inline]
 fn check_limits(object: &ObjectRef<'_>, write: &WriteRef<'_>) -> Result<(), Rejection> {
     let new_bytes = write.value.map_or(0, <[u8]>::len);
-    // The new value's bytes do not count: the retry of a large value stands beside the value that it is to replace.
+    // The new value's bytes do not count. A retried large value is a sibling of the value that it is to replace, and
+    // the two together could exceed the limit.
     if object.siblings().len() > SIBLINGS_MAX || object.value_bytes() - new_bytes > SIBLING_BYTES_MAX {
         return Err(Rejection::TooManySiblings { max: SIBLINGS_MAX as u16 });
     }

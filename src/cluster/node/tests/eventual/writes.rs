@@ -7,7 +7,7 @@ use gtstore_protocol::wire::client::Write;
 
 #[test]
 fn a_retry_at_another_coordinator_does_not_replace_a_later_write() {
-    // Node 2 remembers the first attempt, and node 3 has missed it.
+    // Two cases: the retry goes to node 2, which remembers the first attempt, or to node 3, which has missed it.
     for coordinator in [2, 3] {
         shows(Mutant::BlindRetry, ["stored", "b"], ["stored", "a"], |planted| {
             let mut cluster = Cluster::of_three(planted);

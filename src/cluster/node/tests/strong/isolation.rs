@@ -5,7 +5,7 @@ use crate::Bit;
 use crate::io::Input;
 use crate::limits::CHANNELS_KEPT_MS;
 use gtstore_protocol::ring::MemberState;
-use gtstore_protocol::types::NodeId;
+use gtstore_protocol::types::{KeyspaceId, NodeId, SectorId};
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, LocalRequest};
 use gtstore_protocol::wire::peer::Topic;
 
@@ -46,4 +46,26 @@ fn only_a_minority_is_cut_off_and_only_once_its_messages_are_dropped() {
         cluster.connect(&[1, 2, 3]);
         [early, majority, minority, cluster.isolation(3)]
     });
+}
+
+#[test]
+fn a_node_without_a_majority_names_no_leader_and_the_others_agree_on_the_next() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    let shard = (KeyspaceId::FIRST_STRONG, SectorId(0));
+    let named = |cluster: &Cluster, at: u32| cluster.node(at).serving_leader_of(shard).map(|node| node.0);
+    let first = named(&cluster, 1).unwrap();
+    assert_eq!([2, 3].map(|at| named(&cluster, at)), [Some(first); 2]);
+
+    let others: Vec<u32> = (1..=3).filter(|&at| at != first).collect();
+    cluster.connect(&others);
+    cluster.pass(1000);
+    let next = named(&cluster, others[0]).unwrap();
+    assert!(others.contains(&next));
+    for _ in 0..2 {
+        assert_eq!(
+            [first, others[0], others[1]].map(|at| named(&cluster, at)),
+            [None, Some(next), Some(next)]
+        );
+        cluster.pass(5000);
+    }
 }

@@ -20,7 +20,7 @@ fn with_two_keyspaces(planted: Planted) -> Cluster {
     cluster
 }
 
-/// Writes the key in both keyspaces. The record lives in the first.
+/// A transaction that writes the key in both keyspaces. Its record, which keeps its verdict, is in the first keyspace.
 fn both(keyspaces: [&str; 2]) -> Transaction {
     keyspaces
         .map(|name| Op::put(key(), "a").in_keyspace(name))
@@ -131,7 +131,8 @@ fn a_write_that_waits_at_the_deletion_goes_to_no_other_keyspace() {
     assert!((1..=3).all(|node| cluster.node(node).engine().size().0 == 0));
 }
 
-/// Adds 1 in "doomed" and in the usual keyspace. The name "doomed" then passes on, and the client repeats its request.
+/// A transaction adds 1 in "doomed" and in the usual keyspace. Then "doomed" is renamed, a new keyspace takes its name,
+/// and the client repeats its request.
 fn repeated_across_a_rename(planted: Planted, restarts: bool) -> [String; 1] {
     let mut cluster = with_two_keyspaces(planted);
     let add = |name| Op::increment(key(), 1).in_keyspace(name);

@@ -61,8 +61,8 @@ fn a_leader_that_has_missed_a_seal_acknowledges_no_write() {
             seal_strong(table);
         });
         cluster.pass(500);
-        // The keyspace is closed to writes a second time. The grace for that must not help a leader that has missed the
-        // first time.
+        // The keyspace is reopened, and closed to writes again. The new grace period must not let in the writes of node
+        // 1, which has missed the first closing.
         cluster.change_table_at(&[2, 3], |table| table.lift_seal(KeyspaceId::FIRST_STRONG));
         cluster.change_table_at(&[2, 3], |table| {
             seal_strong(table);

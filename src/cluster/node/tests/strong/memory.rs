@@ -40,7 +40,8 @@ impl Cluster {
 fn a_crowd_at_large_values_on_the_disk_takes_turns_and_small_reads_pass_it() {
     const VALUE_BYTES: usize = 100_000;
     const KEYS: [&[u8]; 6] = [b"0", b"1", b"2", b"3", b"4", b"5"];
-    // In a new term each key is taken over first, which takes more memory. The last pool is smaller than one value.
+    // In a new term each key is first recovered from a majority, which takes more memory. In the last case the memory
+    // pool is smaller than one value.
     for (is_new_term, pool_bytes, at_once) in [(false, 150_000, 2), (true, 150_000, 1), (false, 1, 1)] {
         let options = Options { cache_bytes: 0, segment_bytes: 4 << 20, ..options("") };
         let mut cluster = Cluster::with(3, 3, Durability::Sync, options);

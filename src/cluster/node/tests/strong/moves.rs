@@ -62,7 +62,8 @@ fn a_comparison_from_before_a_move_does_not_complete_it() {
         cluster.get(2);
         cluster.begin_move(&[1, 2, 3, 4]);
         cluster.pass(1500);
-        // A checkpoint of the first term would leave node 4 free to promise the second one again.
+        // If a checkpoint from the first term could complete the move, node 4 would not know of the second term, and
+        // could promise that term to another leader.
         cluster.hold(|message| matches!(message, (Proposal, _, 1..=3)));
         cluster.pass(3000);
         if cluster.has_arrived {

@@ -91,7 +91,7 @@ fn a_read_of_a_held_key_and_a_busy_one_is_answered() {
     let read = cluster.call(&Run(of([Op::get("held"), Op::get("kept"), Op::get(key())])));
     cluster.hold(|message| matches!(message, (Kind::Stepped, 1, 3)));
     let id = cluster.submit(3, &read);
-    // The key changes between any two rounds of the read.
+    // Keep changing the key, so that it differs each time the transaction reads it.
     for _ in 0..30 {
         let add = cluster.command(Condition::Always, Action::Add(1));
         cluster.begin(1, &add);

@@ -1,5 +1,5 @@
-//! A refusal of a whole transaction holds only for the send that it answers, however often it arrives. The test plays
-//! the owners.
+//! Tests that a leader's refusal of a transaction without locks counts only for the one send that it answers. A
+//! duplicate of that refusal says nothing of a later send. The test plays the owners.
 
 use super::steps::{key, of};
 use crate::tests::cluster::KEYSPACE;

@@ -1,7 +1,7 @@
-//! The number of copies changes between one and three.
+//! The number of copies changes between one and three, or the placement changes.
 
 use super::*;
-use gtstore_protocol::ring::{Edit, KeyspaceSettings, Table};
+use gtstore_protocol::ring::{Edit, KeyspaceSettings, Placement, Table};
 use gtstore_protocol::types::Stamp;
 
 const ALL: [u32; 3] = [1, 2, 3];
@@ -27,7 +27,7 @@ fn the_first_owner_does_not_serve_alone_while_the_others_may_have_the_second_tab
         cluster.begin_resize(3, &ALL);
         cluster.await_resize();
         cluster.connect(&[2, 3]);
-        cluster.change_table_at(&[2, 3], Table::finish_resize);
+        cluster.change_table_at(&[2, 3], Table::finish_redistribution);
         [cluster.get(2), cluster.put(2, "b"), cluster.get(1)]
     });
 }
@@ -53,7 +53,7 @@ fn the_last_owner_gets_what_it_has_missed() {
         cluster.begin_resize(1, &ALL);
         cluster.connect(&ALL);
         cluster.await_resize();
-        cluster.change_table(Table::finish_resize);
+        cluster.change_table(Table::finish_redistribution);
         [cluster.get(1)]
     });
 }
@@ -69,8 +69,25 @@ fn the_last_owner_takes_its_report_back_when_it_may_have_lost_writes() {
     assert!(!cluster.resized[&1]);
     cluster.repairs = true;
     cluster.await_resize();
-    cluster.change_table(Table::finish_resize);
+    cluster.change_table(Table::finish_redistribution);
     assert_eq!(cluster.get(1), "a");
+}
+
+#[test]
+fn a_new_owner_takes_its_report_of_a_relocation_back_when_it_may_have_lost_writes() {
+    let mut cluster = Cluster::begin_with((4, 3), Durability::Os, crate::tests::options(""), |table| {
+        table.sectors = crate::tests::hints::four().sectors;
+        table.homes.now.insert(calls::SHARD.0, table.sector_of(b"k"));
+    });
+    cluster
+        .change_table(|table| table.edit_keyspace(calls::SHARD.0, &Edit::Place(Placement::Spread)).unwrap());
+    let is_done = |cluster: &Cluster| (1..=4).all(|node| cluster.resized.get(&node) == Some(&true));
+    cluster.until(|cluster| is_done(cluster));
+    cluster.cut_power(4);
+    cluster.pass(3000);
+    assert!(!cluster.resized[&4]);
+    cluster.repairs = true;
+    cluster.until(|cluster| is_done(cluster));
 }
 
 #[test]
@@ -82,7 +99,7 @@ fn retries_run_across_a_change_although_the_keyspace_has_been_revised_before() {
     let after = Stamp::at(cluster.now().wall);
     cluster.begin_resize(1, &ALL);
     cluster.await_resize();
-    cluster.change_table(Table::finish_resize);
+    cluster.change_table(Table::finish_redistribution);
     assert_eq!(
         [before, after].map(|stamp| cluster.node(1).env.is_renamed_since(keyspace, stamp)),
         [true, false]

@@ -37,7 +37,8 @@ fn a_pass_does_not_remove_the_batches_of_all_unfinished_walks_at_once() {
     };
     assert_eq!(stored(&cluster), 10 * SHARD_KEYS);
 
-    // With steps this far apart, a pass begins while the last one's walks go on, as it does among millions of keys.
+    // With steps this far apart, the sweep begins a new pass while it still scans the shards of the last one. That also
+    // happens with millions of keys.
     for _ in 0..100 {
         let before = stored(&cluster);
         cluster.jump(STRONG_SWEEP_PASS_MS);

@@ -4,7 +4,8 @@ use super::*;
 use gtstore_protocol::types::NodeId;
 
 impl Cluster {
-    /// Puts a value with a TTL, which no other owner answers from its copy.
+    /// Puts a value with a TTL. A get of such a value must go to the leader, since no other owner answers it from its
+    /// own copy.
     fn put_for_leader(&mut self, value: &'static str) {
         self.put(1, value);
         self.act(1, Action::Expire(600_000));

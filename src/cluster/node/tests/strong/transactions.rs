@@ -295,7 +295,8 @@ fn a_committed_run_is_never_told_that_it_was_aborted() {
         let locked = cluster.lock(1, run, &key(), Action::Add(1));
         assert!(cluster.decide(1, run, locked));
         cluster.pass(STUCK_MS + REAPED_MS);
-        // A late lock, which the next write breaks. The verdict is then repeated, because its reply was lost.
+        // A delayed lock request of the transaction arrives, and the next write breaks that lock. The coordinator then
+        // sends its commit decision again, as if the reply had been lost.
         cluster.lock(1, run, &key(), Action::Add(1));
         assert_eq!(cluster.act(1, Action::Add(10)), "applied");
         [match cluster.send_verdict(1, run, locked) {

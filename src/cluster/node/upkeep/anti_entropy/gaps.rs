@@ -34,8 +34,8 @@ impl Gaps {
         if std::mem::replace(&mut self.epoch, view.epoch()) != view.epoch() {
             self.lacking.retain(|&(owner, shard)| view.shares(shard, owner));
         }
-        // A shard that is still being streamed is compared when it has arrived. A strong shard is compared at once,
-        // since it must be equal to arrive.
+        // An eventual shard that is still being streamed is compared when it has arrived. A strong shard is compared at
+        // once, because its move cannot finish until the copies are equal.
         let has_arrived =
             |&(owner, shard): &(NodeId, Shard)| shard.0.is_strong() || !view.is_arriving(shard, owner);
         let is_due = |owner: NodeId| self.again_at.get(&owner).is_none_or(|&at| at <= env.now());
@@ -54,7 +54,7 @@ impl Gaps {
         self.again_at.insert(exchange.peer, now.after_ms(AGAIN_MS));
         for shard in exchange.unfinished().into_keys() {
             self.add(exchange.peer, shard);
-            // The table may have changed during the exchange.
+            // The table may have changed during the exchange, so force the gaps to be checked against it again.
             self.epoch = Epoch(0);
         }
     }

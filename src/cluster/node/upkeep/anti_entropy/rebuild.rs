@@ -150,8 +150,9 @@ fn is_unhealed(shard: Shard, env: &Env) -> bool {
     env.replica.is_incomplete(shard) || env.replica.trust.is_in_doubt(shard)
 }
 
-/// Whether an owner may yet replace a restored copy. If only a new owner is ahead, the shard waits for its table, and
-/// for the holders that have not been met. Merged with the new owner's copy, it would spread deleted keys.
+/// Whether this node's copy, restored from a snapshot, may yet be replaced by another owner's. If the only owner known
+/// to be ahead is still receiving the shard, this node waits for that owner's table, and until it has met all owners
+/// with complete copies. A merge with the incomplete copy would spread deleted keys.
 fn may_be_corrected(shared: &Shared, env: &Env) -> bool {
     let (shard, trust, view) = (shared.place.shard(), &env.replica.trust, &env.base.view);
     let is_met = |owner| {
@@ -166,9 +167,9 @@ fn may_be_corrected(shared: &Shared, env: &Env) -> bool {
         || (others().any(|owner| trust.is_ahead(owner)) && lacks_holder())
 }
 
-/// Whether nothing of a shard can have been reaped in the rounds that this node has missed. Reaping takes most of the
-/// shard's owners, including one that has missed fewer rounds. Without this test, owners that were excluded in turn
-/// would wait for each other.
+/// Whether no key of a shard can have been reaped in the rounds that this node has missed. Reaping needs a majority of
+/// the shard's owners, so that holds if too many of them have missed those rounds too. Without this test, owners that
+/// were excluded from reaping one after the other would wait for each other.
 fn is_latest_copy(shard: Shard, env: &Env) -> bool {
     let (view, own) = (&env.base.view, env.replica.outdated_since());
     let has_missed_more = |peer: NodeId| {
@@ -183,8 +184,8 @@ fn is_latest_copy(shard: Shard, env: &Env) -> bool {
         holders.len() <= 2 && view.route_of(shard).is_holder && !env.replica.trust.is_restored();
     let others = holders.filter(|&peer| view.shares(shard, peer));
     let (missed, rest): (Vec<NodeId>, Vec<NodeId>) = others.partition(|&peer| has_missed_more(peer));
-    // The owners in `rest` were too few to reap. They are asked all the same, unless their damage makes them wait for
-    // this copy.
+    // If `rest` is no larger than `missed`, its owners were too few to reap. This node still compares its copy with
+    // theirs first, unless all of them are damaged and so wait for this copy.
     let is_damaged = |&peer: &NodeId| env.peers.heartbeat(peer).vitals.damaged > 0;
     is_indispensable || (rest.len() <= missed.len() && rest.iter().all(is_damaged))
 }

@@ -65,7 +65,8 @@ impl Rounds {
             if env.replica.is_incomplete(place.shard()) || is_arriving(env.me()) {
                 continue;
             }
-            // But a stream may be held up by an unreadable value that only its receiver has.
+            // But compare with the receiver of a stream that is stuck. It may be stuck on a value that is unreadable
+            // here, and that only the receiver has.
             let is_partner = |node| !is_arriving(node) || transfers.is_held_up(place.sector, node);
             if let Some(partner) = others.into_iter().find(|&node| is_partner(node) && can_compare(node, env))
             {

@@ -22,7 +22,7 @@ const OFFERED_MAX: usize = 4096;
 #[derive(Debug, Default)]
 pub struct Fetches(BTreeMap<RowId, (Requester, Place, Vec<Key>)>);
 
-/// The objects of the first `taken` keys of a list, of which `lacking` are held and cannot be given.
+/// The objects of the first `taken` keys of a list. `lacking` counts the keys that this node has but cannot send.
 pub(super) struct Objects {
     pub(super) batch: Batch,
     pub(super) taken: usize,

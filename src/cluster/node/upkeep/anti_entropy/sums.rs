@@ -29,7 +29,8 @@ pub fn shared_sums(peer: NodeId, keyspaces: &[KeyspaceId], env: &Env) -> Vec<(Ke
     let (view, mut shared) = (&env.base.view, BTreeMap::new());
     let mut sum = |keyspace: KeyspaceId| {
         let stored = Some(table.copies_of(keyspace).stored()).filter(|&slots| slots > 0)?;
-        let sectors: &Vec<_> = shared.entry(stored).or_insert_with(|| {
+        let homes = (table.homes.now.get(&keyspace), table.homes.next.get(&keyspace));
+        let sectors: &Vec<_> = shared.entry((stored, homes)).or_insert_with(|| {
             let all = (0..=u16::MAX).take(table.sectors.len()).map(SectorId);
             all.filter(|&sector| view.shares((keyspace, sector), peer)).collect()
         });
@@ -48,9 +49,11 @@ pub fn shared_sums(peer: NodeId, keyspaces: &[KeyspaceId], env: &Env) -> Vec<(Ke
 
 impl Sums {
     /// Asks the other owners that reply for their sums. If there is only one keyspace, nobody is asked, since it is
-    /// seldom idle.
+    /// seldom idle. Nor is anybody asked during a relocation, in which nodes share shards that share no sector.
     pub(super) fn ask(env: &mut Env) -> Self {
-        let Some(table) = env.table().filter(|table| table.keyspaces.len() > 1) else {
+        let Some(table) =
+            env.table().filter(|table| table.keyspaces.len() > 1 && table.homes.next.is_empty())
+        else {
             return Self::default();
         };
         let is_own =

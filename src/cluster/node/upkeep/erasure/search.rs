@@ -36,7 +36,8 @@ impl Search {
         Self { round, page, records_until, cursor: Some(Default::default()), ..Self::default() }
     }
 
-    /// The reply to a driver that asks for this page. A page is sent only when it can grow no more.
+    /// The reply to the erasing client, which asks for this page of the keys found. A page is sent only once it is full
+    /// or the search is over.
     pub(super) fn state(&mut self, page: u32) -> State {
         if page > self.page {
             (self.page, self.live) = (page, Vec::new());

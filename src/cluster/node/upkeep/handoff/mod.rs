@@ -323,7 +323,8 @@ impl Delivery {
         env: &mut Env,
     ) -> Self {
         if to.nodes.contains(&env.me()) {
-            // These records are logged before the removal of the hints.
+            // This node is a receiver itself. The objects go into its log before the hints are removed, so a crash
+            // cannot lose both.
             for (key, object) in &batch.entries {
                 env.replica.engine.merge(shard, key, object, env.base.view.durability(shard.0));
             }

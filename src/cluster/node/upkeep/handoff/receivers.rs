@@ -41,7 +41,8 @@ pub(super) fn choose(shelf: Shard, owed_to: NodeId, refusals: &Refusals, env: &E
     let is_alive = |slot: &&Slot| living(slot).next().is_some();
     let is_reachable = |slot: &&Slot| is_alive(slot) && living(slot).all(is_up);
     let slots = view.slots_of(shard);
-    // An owner that a smaller N leaves out may have sent its copy already, so it has no slot of its own here.
+    // If N is being lowered and the hint's target loses its slot, the hint goes to all slots. The target may already
+    // have streamed its copy to the remaining owners, so a write that only it gets could be lost.
     let copies = view.copies_of(shard.0);
     let own_slot =
         slots.iter().take(copies.next.into()).find(|slot| slot.nodes().any(|node| node == owed_to));
@@ -54,8 +55,9 @@ pub(super) fn choose(shelf: Shard, owed_to: NodeId, refusals: &Refusals, env: &E
     if !must_pass_on && !table.is_lost(owed_to) && !env.spares_hints(owed_to) {
         return None;
     }
-    // With another fallback the write stays on as many disks as acknowledged it. This is not done merely because the
-    // target was evicted: two fallbacks would pass the hint back and forth.
+    // Pass the hint to another fallback, so that the write stays on as many disks as acknowledged it. Do that only if
+    // this node must get rid of it. If the target's eviction were reason enough, two fallbacks would pass the hint back
+    // and forth.
     if must_pass_on
         && let Some(node) = env.fallbacks(shard.1).find(|node| is_up(*node) && !refusals.by.contains(node))
     {
@@ -68,9 +70,10 @@ pub(super) fn choose(shelf: Shard, owed_to: NodeId, refusals: &Refusals, env: &E
         let nodes: Vec<_> = alive().flat_map(living).collect();
         return (!nodes.is_empty() && alive().all(|slot| is_reachable(&slot))).then(|| owners(nodes));
     }
-    // W slots are what the keyspace promises, and the others get the write from them. If owners were evicted and no
-    // fallback is left, the living slots must do: moves have to finish before the evicted copies can be rebuilt. For
-    // the same reason a move does not wait for a fallback whose refusal may last until that rebuild.
+    // Delivery to W slots is enough, since that is what the keyspace promises, and the other owners get the write from
+    // them. If owners were evicted and no fallback is left, fewer than W will do. The hint would otherwise block a move
+    // that must finish before the evicted copies can be rebuilt. A fallback whose refusal may last until that rebuild
+    // counts as gone too, if the hint blocks a move.
     let is_spent = |node: &NodeId| table.is_lost(*node) || (holds_up_move && refusals.lasting.contains(node));
     let w = usize::from(table.keyspaces.get(&shard.0)?.settings.w);
     let alive = slots.iter().filter(is_alive).count();

@@ -20,7 +20,8 @@ impl Attendance {
         let unfit: Vec<NodeId> = members().map(|(node, _)| node).filter(|&node| !is_fit(node, env)).collect();
         let (excluded, awaited): (Vec<_>, Vec<_>) =
             unfit.iter().copied().partition(|&node| env.excludes(node));
-        // Any two rounds must share a member. New members must not outvote those that have the data.
+        // A majority of all members must take part, so that any two rounds share a member. A majority of the
+        // established members must too, so that new members cannot outvote those that have the data.
         let has_majority = |counts: fn(MemberState) -> bool| {
             let counted = || members().filter(|(_, member)| counts(member.state));
             2 * counted().filter(|(node, _)| excluded.contains(node)).count() < counted().count()

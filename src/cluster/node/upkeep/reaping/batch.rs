@@ -150,7 +150,8 @@ impl Batch {
     }
 
     fn agree(&mut self, env: &mut Env) {
-        // Only the keys that all owners find due count, or one clock that is ahead would put off all reaping.
+        // Raise the bound on reaped stamps only by the keys that all owners have agreed to. New keys are stamped above
+        // that bound, so one clock that is ahead could otherwise put off all later reaping.
         env.replica.raise_reaped(std::mem::take(&mut self.stamps).into_iter().max().unwrap_or_default());
         let fence = env.replica.promised_fence().next();
         env.replica.note_reaping(&self.candidates, fence);

@@ -216,8 +216,9 @@ impl Reaping {
     }
 }
 
-/// A node's place in the wait before a round, after it has led `rounds`. Nodes with the same place can spoil each
-/// other's rounds, so the places of higher ids change with each round.
+/// A number below `TURNS` that staggers how long this node waits before it leads a round of reaping. Nodes with the
+/// same number can abort each other's rounds. So for ids from `TURNS` on, the number changes with the count of `rounds`
+/// that the node has led.
 fn turn(node: NodeId, rounds: u32) -> u64 {
     let shift = (node.0 / TURNS).wrapping_mul(rounds).wrapping_mul(0x9e37_79b9) >> 16;
     u64::from((node.0 % TURNS + shift) % TURNS)

@@ -145,18 +145,21 @@ fn is_settled(shard: Shard, env: &Env) -> bool {
         && env.replica.may_reap(shard)
 }
 
-/// The latest stamp of a key that has been idle for long. Some peer's clock must have reached it too, since reaping it
-/// lifts the stamps of all new keys in the cluster.
+/// The time up to which a key's stamp counts as old enough for reaping. Some peer's clock must have reached that time
+/// too, because reaping a key raises the stamps of all new keys in the cluster above its own.
 fn idle_until(env: &Env) -> WallMs {
     let peers = env.peers.all().map(|peer| env.peers.heartbeat(peer).long_past.0).max();
     let reached = peers.map_or(u64::MAX, |past| past.saturating_add(env.base.options.reap_after_ms));
     env.replica.engine.long_past().min(WallMs(reached))
 }
 
-/// What a round would do to a key. It is reaped if it has been dead for long. A context with far more entries than
-/// siblings is trimmed when the key has been idle for long, or at once if it nears its limit. A stamp in the future
-/// puts that off for as long as possible: all new keys would be stamped above it, and none of them reaped before that
-/// time.
+/// Decides whether a reaping round would remove a key, trim its causal context, or leave it alone (`None`).
+///
+/// A key is removed if all its siblings have long been tombstones or expired. A context with far more entries than the
+/// key has siblings is trimmed once the key has long been idle, or as soon as it reaches 1/4 of `HISTORY_ACTORS_MAX`.
+///
+/// That threshold is 3/4 if the key's timestamp is in the future. Trimming such a key raises the timestamps of all new
+/// keys above its own, so none of them could be reaped until that future time.
 fn fate(outline: &Outline, idle_until: WallMs, env: &Env) -> Option<Fate> {
     let past = env.replica.engine.long_past();
     let is_idle = outline.siblings().iter().all(|sibling| sibling.stamp.wall() <= idle_until);

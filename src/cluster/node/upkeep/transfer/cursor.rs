@@ -4,12 +4,15 @@ use crate::env::Env;
 use crate::limits::TRANSFER_CHUNK_BYTES;
 use crate::upkeep::bulk::{Batch, value_bytes};
 use gtstore_engine::{Loaded, Outline};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
 use gtstore_protocol::wire::peer::{Place, TRANSFER_ENTRIES_MAX};
 
 /// A position in a slot's data. Everything before it has arrived.
 #[derive(Clone, Debug)]
 pub(super) struct Cursor {
+    /// The sector that the stream is named after.
+    sector: SectorId,
     pub(super) shard: Shard,
     pub(super) scope: Scope,
     after: Option<Key>,
@@ -19,9 +22,9 @@ pub(super) struct Cursor {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Scope {
     /// The keyspaces with data in a moving slot that has this index in its sector. Keyspaces with fewer replicas have
-    /// none.
+    /// none. A keyspace that is together has all its shards in the slots of its home, and none in any other.
     Slot(usize),
-    /// These keyspaces, whose number of copies changes. The receiver has yet to say which of them it has already.
+    /// These keyspaces, which are being redistributed. The receiver has yet to say which of them it has already.
     Offered(Vec<KeyspaceId>),
     /// The offered keyspaces of which the receiver has a different copy, or none.
     Wanted(Vec<KeyspaceId>),
@@ -41,18 +44,25 @@ pub(super) enum Next {
 
 impl Cursor {
     pub(super) fn start(sector: SectorId, scope: Scope) -> Self {
-        Self { shard: (KeyspaceId(0), sector), scope, after: None }
+        Self { sector, shard: (KeyspaceId(0), sector), scope, after: None }
     }
 
     /// The slot's shards from the cursor's on.
     pub(super) fn shards(&self, env: &Env) -> impl Iterator<Item = Shard> {
-        let keyspaces = env.table().into_iter().flat_map(|table| table.keyspaces.range(self.shard.0..));
-        keyspaces
-            .filter(|(id, entry)| match &self.scope {
-                Scope::Slot(rank) => *rank < usize::from(entry.settings.n),
-                Scope::Offered(ids) | Scope::Wanted(ids) => ids.binary_search(id).is_ok(),
-            })
-            .map(|(&id, _)| (id, self.shard.1))
+        let tables = env.table().into_iter();
+        let keyspaces =
+            tables.flat_map(|table| table.keyspaces.range(self.shard.0..).map(move |it| (table, it)));
+        let shards = keyspaces.flat_map(|(table, (&id, entry))| {
+            let (at_home, own) = match &self.scope {
+                Scope::Slot(rank) => (*rank < usize::from(entry.settings.n), false),
+                Scope::Offered(ids) | Scope::Wanted(ids) => (false, ids.binary_search(&id).is_ok()),
+            };
+            let at_home = at_home.then(|| table.shards_at(id, self.sector));
+            at_home.into_iter().flatten().chain(own.then_some((id, self.sector)))
+        });
+        shards.filter(|&shard| {
+            shard >= self.shard && (shard.1 == self.sector || !env.is_planted(Mutant::MoveHomeAlone))
+        })
     }
 
     /// Keeps those of the offered keyspaces that have these indexes.
@@ -70,7 +80,7 @@ impl Cursor {
     /// Reads the next chunk. It has at least one key, however large.
     pub(super) fn read(&self, loaded: &Loaded, env: &mut Env) -> Next {
         if let Scope::Offered(ids) = &self.scope {
-            let shards = || ids.iter().map(|&id| (id, self.shard.1));
+            let shards = || ids.iter().map(|&id| (id, self.sector));
             let offer = |shard| (env.base.view.place(shard), env.replica.engine.tree_root(shard));
             let is_withheld = shards().any(|shard| env.replica.is_incomplete(shard));
             return if is_withheld { Next::Withheld } else { Next::Offer(shards().map(offer).collect()) };
@@ -91,7 +101,10 @@ impl Cursor {
         let mut batch = Batch::default();
         match keys.iter().find(|key| !batch.read(shard, key, loaded, env)) {
             Some(key) => Next::Unreadable(key.clone()),
-            None => Next::Chunk(batch, Self { shard, scope: self.scope.clone(), after: keys.pop() }),
+            None => Next::Chunk(
+                batch,
+                Self { sector: self.sector, shard, scope: self.scope.clone(), after: keys.pop() },
+            ),
         }
     }
 

@@ -13,8 +13,10 @@ type Duty = (Arrived, Scope, u64);
 /// All streams of which this node is the source.
 pub(super) fn of_node(env: &Env) -> Vec<Duty> {
     let Some(table) = env.table() else { return Vec::new() };
-    let sectors = (0..=u16::MAX).map(SectorId).take(table.sectors.len());
-    sectors.flat_map(|sector| moves(sector, table, env).chain(resizes(sector, table, env))).collect()
+    table
+        .sector_ids()
+        .flat_map(|sector| moves(sector, table, env).chain(redistributions(sector, table, env)))
+        .collect()
 }
 
 fn moves(sector: SectorId, table: &Table, env: &Env) -> impl Iterator<Item = Duty> {
@@ -30,18 +32,20 @@ fn moves(sector: SectorId, table: &Table, env: &Env) -> impl Iterator<Item = Dut
     })
 }
 
-/// The streams of a sector for a change of the number of copies. Their position in the queue is the index of this
-/// node's replica slot. So the owners send a sector one after another, and the later ones mostly find that the receiver
-/// has it.
-fn resizes(sector: SectorId, table: &Table, env: &Env) -> impl Iterator<Item = Duty> {
-    let rank = table.sector(sector).slots.iter().position(|slot| slot.holder() == env.me());
-    rank.into_iter().flat_map(move |rank| {
-        let own = table.resize_streams(sector).into_iter().filter(|((source, _), _)| *source == env.me());
-        own.map(move |((_, to), mut keyspaces)| {
-            if env.is_planted(Mutant::ShrinkWithoutMerge) {
-                keyspaces.retain(|&id| rank < usize::from(table.copies_of(id).next));
-            }
-            (Arrived { sector, to, since: table.resize.epoch }, Scope::Offered(keyspaces), rank as u64)
-        })
+/// The streams of a sector for the changes of numbers of copies and of placements. Their position in the queue is the
+/// index of this node's replica slot. So the owners send a sector one after another, and in a resize the later ones
+/// mostly find that the receiver has it.
+fn redistributions(sector: SectorId, table: &Table, env: &Env) -> impl Iterator<Item = Duty> {
+    let rank_in = move |id| table.holders_of((id, sector)).position(|node| node == env.me()).unwrap_or(0);
+    let own = table.redistribution_streams(sector).into_iter().filter(|((source, _), _)| *source == env.me());
+    own.map(move |((_, to), mut keyspaces)| {
+        let turn = keyspaces.first().map_or(0, |&id| rank_in(id));
+        if env.is_planted(Mutant::ShrinkWithoutMerge) {
+            keyspaces.retain(|&id| rank_in(id) < usize::from(table.copies_of(id).next));
+        }
+        if env.is_planted(Mutant::RelocateWithoutStream) {
+            keyspaces.retain(|&id| table.next_placement(id).is_none());
+        }
+        (Arrived { sector, to, since: table.resize.epoch }, Scope::Offered(keyspaces), turn as u64)
     })
 }

@@ -12,8 +12,8 @@
 //!
 //! A strong shard has arrived only when the new owner has also accepted a checkpoint, which proves its copy complete.
 //!
-//! A change of the number of copies uses the same streams, but each first offers its hash roots, and sends only the
-//! shards that differ (`docs/design/copies.md`).
+//! A change of the number of copies or of a placement uses the same streams, but each first offers its hash roots, and
+//! sends only the shards that differ (`docs/design/copies.md`).
 //!
 //! Each receiver gets a few sectors at a time. So sectors change hands one by one, and a receiver that hangs holds up
 //! no other. A stream that cannot go on is queued behind all others.
@@ -37,7 +37,7 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Instant, NodeId, SectorId, Shard};
 use gtstore_protocol::wire::client::TransferStatus;
 use gtstore_protocol::wire::manager::Arrived;
-use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, Place, Refusal, TransferRole};
+use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, Refusal, TransferRole};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Once this many values have been asked of the disk in one turn, further chunks wait a millisecond. The event loop
@@ -79,8 +79,8 @@ struct Stream {
     starts_over: bool,
     /// Shards that were in doubt at the start, of which the new owner has not been told yet.
     doubted: Vec<Shard>,
-    /// Whether the new owner has confirmed a checkpoint of each strong shard.
-    is_confirmed: bool,
+    /// The new owner has confirmed a checkpoint of each strong shard before this one; `None` once it has for all.
+    unconfirmed_from: Option<Shard>,
     keys_arrived: u64,
     keys_total: u64,
     bytes_sent: u64,
@@ -118,8 +118,8 @@ enum Cargo {
     Offer,
     /// The notice that a shard is in doubt at the source.
     Doubt(Shard),
-    /// The question whether the strong shards have had their checkpoints.
-    Arrival,
+    /// The question whether some strong shards have had their checkpoints. The next question begins at this shard.
+    Arrival(Option<Shard>),
 }
 
 impl Stream {
@@ -137,12 +137,13 @@ impl Stream {
                 .filter(|shard| !env.base.view.is_resizing(shard.0))
                 .filter(|&shard| !shard.0.is_strong() && env.replica.trust.may_lack_writes(shard))
                 .collect(),
-            is_confirmed: env.is_planted(Mutant::MoveWithoutCheckpoint),
+            unconfirmed_from: (!env.is_planted(Mutant::MoveWithoutCheckpoint)).then(Shard::default),
             keys_arrived: 0,
             keys_total: start.shards(env).map(|shard| env.replica.engine.count(shard)).sum(),
             bytes_sent: 0,
         };
-        // Even an empty sector waits for its new owner, or a node that no peer reaches would be given its share.
+        // Even an empty sector counts as streamed only once its new owner is reachable. Otherwise a node that no peer
+        // reaches could become an owner.
         if env.reaches(to) {
             stream.go_on(start, env);
         }
@@ -152,19 +153,20 @@ impl Stream {
     fn go_on(&mut self, cursor: Cursor, env: &Env) {
         let cursor = self.resume_at(cursor);
         let is_done = self.doubted.is_empty()
-            && self.unconfirmed(env).is_empty()
             && cursor.is_at_end(env)
+            && self.unconfirmed(env).next().is_none()
             && !waits_for_quiet(env);
         self.phase = if is_done { Phase::Streamed } else { Phase::Ready(cursor) };
     }
 
     /// The strong shards whose checkpoint the new owner has yet to confirm. A shard whose holders were all evicted has
     /// no leader, and starts empty.
-    fn unconfirmed(&self, env: &Env) -> Vec<Place> {
-        let strong = self.start.shards(env).filter(|shard| shard.0.is_strong() && !self.is_confirmed);
+    fn unconfirmed(&self, env: &Env) -> impl Iterator<Item = Shard> {
+        let is_open =
+            |&shard: &Shard| shard.0.is_strong() && self.unconfirmed_from.is_some_and(|from| from <= shard);
         let is_held =
             |&shard: &Shard| env.base.view.route_of(shard).is_holder || env.base.view.has_other_holder(shard);
-        strong.filter(is_held).map(|shard| env.base.view.place(shard)).collect()
+        self.start.shards(env).filter(is_open).filter(is_held)
     }
 
     fn resume_at(&mut self, mut cursor: Cursor) -> Cursor {
@@ -199,7 +201,8 @@ impl Transfers {
         let ignores_epoch = env.is_planted(Mutant::SnapshotBeforeEpoch);
         let mut before = std::mem::take(&mut self.streams);
         for (slot, scope, turn) in duties::of_node(env) {
-            // A stream that set out in an earlier epoch has missed the writes since.
+            // A running stream is kept only if its move began in the same epoch. One from an earlier, cancelled move
+            // has missed the writes made in between.
             let same_way = |known: &Arrived| (known.sector, known.to) == (slot.sector, slot.to);
             let known = if ignores_epoch { before.keys().copied().find(same_way) } else { Some(slot) };
             let known =
@@ -259,7 +262,7 @@ impl Transfers {
                 self.stream(env);
             }
             // The receiver now asks the leaders for checkpoints, or heals its copy. Other sectors go on meanwhile.
-            Event::Reply(..) if matches!(chunk.cargo, Cargo::Arrival | Cargo::Offer) => {
+            Event::Reply(..) if matches!(chunk.cargo, Cargo::Arrival(_) | Cargo::Offer) => {
                 let from = chunk.from.clone();
                 env.base.pending.end(id);
                 self.chunks.remove(&id);
@@ -385,15 +388,14 @@ impl Transfers {
         }
         match from.read(loaded, env) {
             Next::End if waits_for_quiet(env) => self.postpone(slot, from, env),
-            Next::End if stream.unconfirmed(env).is_empty() => stream.phase = Phase::Streamed,
+            Next::End if stream.unconfirmed(env).next().is_none() => stream.phase = Phase::Streamed,
             Next::End => {
                 stream.phase = Phase::Sending;
-                let message = PeerRequest::ConfirmArrival(stream.unconfirmed(env));
-                self.send(
-                    Chunk { slot, cargo: Cargo::Arrival, next: from.clone(), from, retry_at },
-                    message,
-                    env,
-                );
+                let places =
+                    stream.unconfirmed(env).take(SECTORS_MAX).map(|shard| env.base.view.place(shard));
+                let message = PeerRequest::ConfirmArrival(places.collect());
+                let cargo = Cargo::Arrival(stream.unconfirmed(env).nth(SECTORS_MAX));
+                self.send(Chunk { slot, cargo, next: from.clone(), from, retry_at }, message, env);
             }
             Next::Offer(roots) => {
                 stream.phase = Phase::Sending;
@@ -457,7 +459,7 @@ impl Transfers {
                     stream.keys_total =
                         chunk.next.shards(env).map(|shard| env.replica.engine.count(shard)).sum();
                 }
-                Cargo::Arrival => stream.is_confirmed = true,
+                Cargo::Arrival(next) => stream.unconfirmed_from = next,
             }
         }
         stream.go_on(if has_arrived { chunk.next } else { chunk.from }, env);

@@ -91,7 +91,7 @@ pub(crate) fn create(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
         if stream.group(&args[3])?.is_some() {
             return Err(Reply::fixed_error("BUSYGROUP Consumer Group name already exists"));
         }
-        stream.add_group(args[3].clone(), last, read.map(|read| read.min(stream.added))).map(|()| Reply::OK)
+        stream.add_group(args[3].clone(), last, read.map(|read| read.min(stream.added))).map(|_| Reply::OK)
     })?;
     reply.ok_or(NEEDS_KEY)
 }

@@ -54,7 +54,7 @@ impl Id {
         before.map(Self::of).ok_or(Reply::fixed_error("ERR invalid end ID for the interval"))
     }
 
-    /// Takes a stored id off some bytes.
+    /// Decodes a stored id from the start of `bytes`, and advances past it.
     pub(super) fn take(bytes: &mut &[u8]) -> Result<Self, Reply> {
         Ok(Self { ms: take_number(bytes)?, sequence: take_number(bytes)? })
     }

@@ -25,7 +25,8 @@ pub(crate) fn stream(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
             }
             _ => return Err(wrong_options(args)),
         };
-        // Clients expect the sizes of Redis' tree. These are the ones that it would have.
+        // Clients expect the sizes of the radix tree in which Redis stores a stream. There is no such tree here, so
+        // report the sizes that it would have.
         let (first_id, nodes) = (stream.first_id()?, stream.len().div_ceil(stream.trees.trim_step()));
         let mut fields = vec![
             ("length", Reply::count(stream.len())),

@@ -7,7 +7,9 @@
 //! | `entries`, `removal` | XADD, XLEN, XRANGE and XSETID; XTRIM, XDEL and their kin |
 //! | `read` | XREAD and XREADGROUP |
 //! | `groups`, `pending`, `info` | XGROUP; XACK, XPENDING and claims; XINFO |
+//! | `dump` | a stream's side of DUMP and RESTORE |
 
+mod dump;
 pub(crate) mod entries;
 pub(crate) mod groups;
 mod id;
@@ -228,7 +230,7 @@ impl<'a> Stream<'a> {
             (word, rest) = split_prefixed(rest).ok_or(DAMAGED)?;
             words.push(Reply::Bulk(fields.slice_ref(word)));
         }
-        // Empty fields take far more room in a reply than in a page.
+        // Charge for the number of words, because even an empty one takes far more memory in a reply than in a page.
         self.work.reserve(words.len() * 2 * size_of::<Reply>())?;
         Ok(Reply::Array(vec![(*id).into(), Reply::Array(words)]))
     }

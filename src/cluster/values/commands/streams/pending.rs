@@ -24,6 +24,9 @@ struct Claim<'a> {
     /// The delivery count that the option RETRYCOUNT sets.
     deliveries: Option<u64>,
     is_id_only: bool,
+    /// The option DANGLING, which only GTStore has: an id becomes pending although the stream has no such entry. An
+    /// import needs it, since a trim leaves such ids behind.
+    may_dangle: bool,
 }
 
 impl Stream<'_> {
@@ -120,7 +123,7 @@ pub(crate) fn xclaim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
         let pending = stream.pending(&group, &ids)?.into_iter().flatten();
         let (mut pending, mut replies) = (BTreeMap::from_iter(pending.map(|it| (it.id, it))), Vec::new());
         for (&id, (_, fields)) in ids.iter().zip(stream.find(&ids)?) {
-            match (fields, pending.get(&id)) {
+            match (fields.or_else(|| claim.may_dangle.then(Bytes::new)), pending.get(&id)) {
                 (None, Some(old)) => stream.remove_pending(&group, id, &old.consumer),
                 (Some(fields), old)
                     if old.map_or(is_forced, |old| stream.idle_ms(old) >= claim.idle_ms_min) =>
@@ -185,7 +188,8 @@ pub(crate) fn xautoclaim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 fn claim_of<'a>(args: &'a [Bytes], name: &str, now_ms: u64) -> Result<Claim<'a>, Reply> {
     let invalid = |_| Reply::error(format!("ERR Invalid min-idle-time argument for {name}"));
     let idle_ms_min = integer(&args[4]).map_err(invalid)?.try_into().unwrap_or(0);
-    Ok(Claim { consumer: &args[3], idle_ms_min, delivered_ms: now_ms, deliveries: None, is_id_only: false })
+    let (consumer, is_id_only, may_dangle) = (&args[3], false, false);
+    Ok(Claim { consumer, idle_ms_min, delivered_ms: now_ms, deliveries: None, is_id_only, may_dangle })
 }
 
 /// Parses XCLAIM's options into `claim`. Returns whether FORCE is given, and the id of LASTID.
@@ -198,6 +202,10 @@ fn claim_options(mut words: &[Bytes], claim: &mut Claim<'_>) -> Result<(bool, Id
         }
         if is(option, "justid") {
             claim.is_id_only = true;
+            continue;
+        }
+        if is(option, "dangling") {
+            claim.may_dangle = true;
             continue;
         }
         let amount = |word: &[u8]| match integer(word) {

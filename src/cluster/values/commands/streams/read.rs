@@ -306,7 +306,7 @@ fn by_key(replies: Vec<(Reply, Reply)>) -> Reply {
 }
 
 fn timeout_ms(word: &[u8]) -> Result<u64, Reply> {
-    // Redis refuses a timeout whose end no clock can show.
+    // Like Redis, refuse a timeout that would overflow an `i64` when it is added to the current time.
     const TIMEOUT_MS_MAX: i64 = i64::MAX - (1 << 42);
     match integer(word).map_err(|_| Reply::fixed_error("ERR timeout is not an integer or out of range"))? {
         ..0 => Err(Reply::fixed_error("ERR timeout is negative")),

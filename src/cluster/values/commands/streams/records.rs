@@ -103,11 +103,12 @@ impl Stream<'_> {
         self.by_name(vec![GROUPS])?.into_iter().map(|(name, value)| Group::decode(name, &value)).collect()
     }
 
-    pub(super) fn add_group(&mut self, name: Bytes, last: Id, read: Option<u64>) -> Result<(), Reply> {
+    pub(super) fn add_group(&mut self, name: Bytes, last: Id, read: Option<u64>) -> Result<Group, Reply> {
         check_name(&name)?;
-        self.put_group(&Group { name, number: self.groups_made, last, read });
+        let group = Group { name, number: self.groups_made, last, read };
+        self.put_group(&group);
         self.groups_made = self.groups_made.checked_add(1).ok_or(DAMAGED)?;
-        Ok(())
+        Ok(group)
     }
 
     pub(super) fn put_group(&mut self, group: &Group) {
@@ -145,15 +146,19 @@ impl Stream<'_> {
 
     /// Notes that a consumer has tried to read or claim, and makes it if it is new.
     pub(super) fn see_consumer(&mut self, group: &Group, name: &Bytes, is_active: bool) -> Result<(), Reply> {
-        check_name(name)?;
         let active_ms = match is_active {
             true => Some(self.now_ms),
             false => self.consumer(group, name)?.and_then(|consumer| consumer.active_ms),
         };
+        self.put_consumer(group, &Consumer { name: name.clone(), seen_ms: self.now_ms, active_ms })
+    }
+
+    pub(super) fn put_consumer(&mut self, group: &Group, consumer: &Consumer) -> Result<(), Reply> {
+        check_name(&consumer.name)?;
         let mut value = Vec::new();
-        write_number(&mut value, self.now_ms);
-        write_optional(&mut value, active_ms);
-        self.changes.insert(named(&group.prefix(&[CONSUMERS]), name), Some(value));
+        write_number(&mut value, consumer.seen_ms);
+        write_optional(&mut value, consumer.active_ms);
+        self.changes.insert(named(&group.prefix(&[CONSUMERS]), &consumer.name), Some(value));
         Ok(())
     }
 

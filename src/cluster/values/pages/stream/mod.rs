@@ -135,12 +135,21 @@ impl<'a> Trees<'a> {
 
     /// Adds an entry whose key is above those of all others, also of the trimmed ones.
     pub(crate) fn append(&mut self, key: &[u8], value: &[u8]) {
-        let (root, entry) = (&mut self.state.roots[NEWEST], join(key, value));
-        let mut body = Vec::with_capacity(root.body.len() + entry.len() + 4);
+        self.append_all(std::iter::once((key, value)));
+    }
+
+    /// Like [`append`](Self::append), for entries with ascending keys.
+    pub(crate) fn append_all<'e>(&mut self, entries: impl Iterator<Item = (&'e [u8], &'e [u8])> + Clone) {
+        let root = &mut self.state.roots[NEWEST];
+        let bytes: usize = entries.clone().map(|(key, value)| key.len() + value.len() + 6).sum();
+        let (mut body, mut count) = (Vec::with_capacity(root.body.len() + bytes), root.count);
         body.extend_from_slice(&root.body);
-        write_prefixed(&mut body, &entry);
+        for (key, value) in entries {
+            write_prefixed(&mut body, &join(key, value));
+            count += 1;
+        }
         self.state.bytes += body.len() - root.body.len();
-        *root = Node { height: 0, count: root.count + 1, body: body.into() };
+        *root = Node { height: 0, count, body: body.into() };
     }
 
     /// Removes the first entries.
@@ -204,8 +213,8 @@ impl<'a> Trees<'a> {
         in_order(keys, *trimmed, |mut keys, found| {
             let (mut start, mut patience) = (0, Patience::default());
             for tree in OLDER..=NEWEST {
-                // The next non-empty tree's first key bounds the keys of this tree. In the tree of leaves, even the
-                // first child has a valid separator for that.
+                // The keys that belong to this tree are those below the first key of the next non-empty tree. In the
+                // tree of leaves, that is its first child's separator, which is valid there, unlike in other trees.
                 let next = roots[tree + 1..=NEWEST].iter().find_map(|root| {
                     let text = node::take_item(root.height, &mut &root.body[..]).ok()??.text;
                     Some(if root.height == 0 { Order::Keyed.key(text) } else { text })
@@ -242,7 +251,8 @@ impl<'a> Trees<'a> {
         self.state.stored().saturating_sub(self.state.trimmed)
     }
 
-    /// The number of entries that are worth trimming at once.
+    /// The number of entries that Redis would keep in one node of a stream, and so would remove at once in an
+    /// approximate trim.
     pub(crate) fn trim_step(&self) -> usize {
         let (count_max, bytes) = STREAM_TRIM_STEP;
         (bytes / self.state.bytes_of(1).max(1)).clamp(1, count_max)

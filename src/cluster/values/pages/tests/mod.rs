@@ -328,7 +328,7 @@ fn a_command_that_needs_too_many_pages_is_refused_whole_unless_little_is_left() 
         ("LTRIM l 0 20000", "too large a change"),
         ("LRANGE l 0 -1", "too much work"),
         ("LREM l 0 x", "too much work"),
-        ("RENAME l other", "at most 1 MiB"),
+        ("RENAME l other", "too large a change"),
     ] {
         assert!(matches!(shard.run(line), Reply::Error(it) if it.text.contains(error)), "{line}");
     }

@@ -160,6 +160,8 @@ fn a_rename_leaves_no_pages_under_the_old_name() {
         });
         shard.cool();
         assert!(shard.pages.len() > 10);
-        assert_eq!((shard.run("RENAME a b"), shard.pages.len()), (Reply::OK, 0), "{add}");
+        let count = shard.pages.len();
+        assert_eq!((shard.run("RENAME a b"), shard.pages.len()), (Reply::OK, count), "{add}");
+        assert!(shard.pages.keys().all(|page| crate::pages::owner_of(page) == b"b"), "{add}");
     }
 }

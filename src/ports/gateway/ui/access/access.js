@@ -50,7 +50,7 @@ function framed(page, open) {
   const [lag, root] = [el("div.stack"), el("div.stack.access")];
   fill(page.root, lag, outcome, root);
   fill(outcome);
-  // It may show a secret.
+  // Clear the last action's outcome when the page is left, since it may show a secret.
   page.until(() => fill(outcome));
   page.follow(["security"], ({ security }) => update(lag, security && lagNotices(security.servers)));
   open({ ...page, root });

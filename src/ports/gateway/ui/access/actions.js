@@ -8,7 +8,8 @@ import { el, fill, update } from "../parts/dom.js";
 import { askForm } from "../parts/form.js";
 import { button, note, notice } from "../parts/widgets.js";
 
-/** By then the nodes have confirmed a change, and renewed. */
+/** How long after a change its effects are fetched again. By then the nodes have confirmed it, or renewed their
+ * certificates. */
 const SETTLE_MS = 1500;
 
 /** The outcome of the last action. */

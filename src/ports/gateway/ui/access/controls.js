@@ -23,7 +23,8 @@ export function checkbox(text, checked, hint = "") {
   return { box, label: el("label", null, box, text, hint && el("small", null, ` ${hint}`)) };
 }
 
-/** A button for a row. A redraw keeps a button that looks the same, so it carries its row.
+/** A button for a table row. Its `value` is the row, because a redraw would otherwise keep an equal-looking button that
+ * acts on another row.
  * @template Row @param {string} text @param {Row} row @param {(row: Row) => unknown} act */
 export const rowButton = (text, row, act, kind = "") =>
   el(`button${kind}`, { type: "button", value: JSON.stringify(row), click: () => act(row) }, text);

@@ -9,7 +9,7 @@ const RIGHTS = [["read", "Read"], ["read write", "Read and write"], ["write", "W
 const EXTENTS = [["*", "keys with prefix"], ["", "only the key"]];
 const PLACES = new Map([["*", "every keyspace"], ["@channels", "Redis channels"]]);
 
-/** The key keeps its escapes.
+/** Splits a right's pattern into its keyspace, its key and its final `*`. Escapes in the key are not decoded.
  * @param {string} pattern */
 function parse(pattern) {
   const [, keyspace, key, star] = /^([^/]+)\/(.*?)(\*?)$/s.exec(pattern) ?? ["", "*", "", "*"];
@@ -26,13 +26,13 @@ export function inWords(pattern) {
 /** @param {string} pattern @param {string} rights */
 function rule(pattern, rights) {
   const { keyspace, key, star } = parse(pattern);
-  // The first Redis client creates redis-0, and needs its rights before.
+  // Offer `redis-0` even if it does not exist yet: the first Redis client creates it, and needs rights to do so.
   const names = new Set([...(known.keyspaces ?? []).map(({ name }) => name), "redis-0", keyspace, ...PLACES.keys()]);
   const [right, extent] = [select("Right", RIGHTS, rights), select("Which keys", EXTENTS, star)];
   const place = select("Keyspace", [...names].map((name) => [name, `in ${PLACES.get(name) ?? name}`]), keyspace);
   const text = input("prefix", { value: key, placeholder: "anything", "aria-label": "Prefix or key" });
   function read() {
-    // A star after a prefix is meant as in a pattern.
+    // Drop a `*` that the user has typed after a prefix. It is meant as a wildcard, which is added below.
     const typed = extent.value ? text.value.replace(/\*$/, "") : text.value;
     const whole = `${place.value}/${typed.replace(/\*/g, "\\x2a").replace(/,/g, "\\x2c")}${extent.value}`;
     return { rights: right.value, pattern: whole === "*/*" ? "*" : whole };

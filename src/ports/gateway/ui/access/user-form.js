@@ -63,7 +63,8 @@ function effectOf(name, { read, write, roles }) {
   return `${name} may read ${reads}, and write ${writes}.${roles.length ? ` Roles: ${roles.join(", ")}.` : ""}`;
 }
 
-/** The parts that differ, so that a change keeps what another administrator has done to the others.
+/** The parts of a user's rights that were edited. Only those are sent, so that another administrator's changes to the
+ * rest are kept.
  * @param {Grants} grants @param {Record<string, any>} before */
 const differences = (grants, before) =>
   Object.entries(grants).filter(([part, value]) => String(value ?? "") !== String(before[part] ?? ""));

@@ -100,7 +100,8 @@ async function mirrorsInto(now) {
   }
 }
 
-/** Any value that is no record bars mirrors.
+/** Parses a mirror's progress record into its source cluster and its lag. Any other value bars mirrors from the
+ * keyspace, and gives an empty `source`.
  * @param {string} text @param {number} now */
 function readRecord(text, now) {
   try {

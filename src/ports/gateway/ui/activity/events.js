@@ -9,7 +9,7 @@ import { filter } from "../parts/filter.js";
 import { timeRange } from "../parts/time-range.js";
 import { button, card, choice, empty, notice } from "../parts/widgets.js";
 
-/** Doubling it reaches the number that the servers keep. */
+/** How many events are shown at first. It is a power of two, like the number that the servers keep. */
 const FIRST_SHOWN = 128;
 
 /** @param {Page} page */

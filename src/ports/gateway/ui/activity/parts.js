@@ -11,7 +11,7 @@ import { code, link, notice } from "../parts/widgets.js";
 export const PROTOCOLS = { native: "native", http: "HTTP", redis: "Redis" };
 const NODES_NAMED = 5;
 
-/** Its `path` is empty if the key is not known.
+/** The keyspace and the percent-encoded key of a reported request or key. `path` is empty if the key is not known.
  * @param {ActiveKey} named */
 export const placeOf = (named) => ({ keyspace: named.keyspace ?? "", path: keyPath(named) });
 
@@ -22,7 +22,7 @@ export function keyLink(named) {
   return el("span", null, key, place.keyspace && el("small", null, ` in ${place.keyspace}`));
 }
 
-/** "manager, nodes 1 and 2"
+/** Names servers in words, such as "manager, nodes 1 and 2". Id 0 stands for a manager.
  * @param {number[]} ids */
 export function servers(ids) {
   const [storage, managers] = [ids.filter(Boolean), ids.filter((id) => !id).length];

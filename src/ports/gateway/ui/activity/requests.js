@@ -55,6 +55,6 @@ function traceButton(request) {
     showDetails("Trace", note("A new read of ", keyLink(request), ", with the time that each owner takes now."), node);
     Object.assign(node, { hidden: false, open: true });
   }
-  // With its value, `update` never keeps this button for another key.
+  // The `value` names the key, so that a redraw by `update` does not reuse this button for another key.
   return place.path && el("button", { value: keyAddress(place), click }, "Trace");
 }

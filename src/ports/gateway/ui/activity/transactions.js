@@ -16,7 +16,7 @@ import { writesOf } from "./writes.js";
 const OVERDUE_MS = 60000;
 const KEYS_SHOWN = 8;
 
-/** The rest of the path is the id of a transaction to mark.
+/** Opens the page of prepared transactions. The rest of the URL's path is the id of a transaction to highlight.
  * @param {Page} page */
 export function transactions(page) {
   const [rows, answer] = [el("div"), el("output")];
@@ -29,7 +29,7 @@ export function transactions(page) {
   /** @param {Prepared} it */
   const buttons = (it) =>
     ["commit", "abort"].map((verb) =>
-      // With its value, `update` never keeps this button for another transaction.
+      // The `value` is the id, so that a redraw by `update` does not reuse this button for another transaction.
       el("button", { value: it.id, click: () => decide(it, verb, answer) }, capital(verb)),
     );
 

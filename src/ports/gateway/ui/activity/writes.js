@@ -7,7 +7,7 @@ import { el, fill } from "../parts/dom.js";
 import { table } from "../parts/table.js";
 import { code, note } from "../parts/widgets.js";
 
-/** An element that fills itself.
+/** An element that fetches and then shows the writes of a prepared transaction.
  * @param {string} id */
 export function writesOf(id) {
   const box = el("div.stack.held-writes", null, note("Reading its writes…"));

@@ -54,7 +54,8 @@ export function faults(page) {
   });
 }
 
-/** Nodes only drop messages: none could be asked to return once its process had stopped. */
+/** A card with the `gtstore dev` commands that kill or pause a node. The page cannot do that itself, because a stopped
+ * process could not be asked to start again. */
 function processes() {
   const commands = facts({
     "Kill node 2": code("kill 2"),

@@ -13,7 +13,7 @@ import { badge, card, empty, facts, note } from "../parts/widgets.js";
 const ROOMY_MAX = 12;
 const SLOWEST_SHOWN = 8;
 const OBSERVERS_NAMED_MAX = 5;
-/** A round trip stands out from this many times the median on, unless it is below this many microseconds. */
+/** A round trip is shown as slow if it takes at least `factor` times the median, and at least `us` microseconds. */
 const SLOW = { factor: 3, us: 2000 };
 /** By what an observer sees: the level, and a mark that needs no colour.
  * @type {Record<string, [Level, string]>} */
@@ -51,7 +51,7 @@ export function network(page) {
   });
 }
 
-/** A row for each observer.
+/** The matrix of how each node, and the manager, sees each member. It has a row for each observer.
  * @param {Health} health @param {Subjects["links"]} [links] @returns {Sight[][]} */
 function sightsOf({ members, hearing }, links) {
   return [...members.map(({ id }) => id), 0].map((observer) => {

@@ -27,7 +27,7 @@ export function node(page) {
   const history = el("div.columns", null, card("Requests a second", null, lines.node), card("Events", more, log));
   page.root.append(top, history, bottom);
 
-  // A finding's button leads here.
+  // The Replace button of a health finding links here with `do=replace`.
   let wantsReplace = page.query.get("do") === "replace";
   remember({ do: null });
 

@@ -14,7 +14,8 @@ import { actionButton } from "./outcome.js";
 /** @typedef {{title: string, effect: string, verb: string, command: (plan: Plan) => string}} Wording */
 
 const PLAN = "/v1/cluster/plan";
-/** Refusals that pass: the manager does not know yet whether a node is down, or the last plan has stalled it. */
+/** The codes of temporary refusals: the manager does not know yet whether a node is down, or was stalled by computing
+ * the last plan. */
 const PASSING = ["not_yet", "stood_still"];
 /** How often a request is then repeated, and the pause. */
 const PATIENCE = { times: 12, pauseMs: 500 };
@@ -82,7 +83,7 @@ async function takeBack(changes) {
   if (plan.staged.length && hasOnly(plan, changes)) await insist("DELETE", PLAN);
 }
 
-/** Asks again whenever the plan has become another one.
+/** Asks the user to confirm the plan, and applies it. It asks again if the plan changes meanwhile.
  * @param {Plan} first @param {(plan: Plan) => Wording} wordingOf */
 async function review(first, wordingOf) {
   for (let [plan, agreed, left] = [first, "", PATIENCE.times]; ; plan = await get(PLAN)) {

@@ -51,7 +51,7 @@ export function sharesTable(scene, toggle) {
   ]);
 }
 
-/** It turns to the page of the chosen sector.
+/** A table of all sectors, a page at a time. It turns to the page of the chosen sector.
  * @param {Scene} scene */
 export function sectorsTable(scene) {
   let [first, chosen] = [0, -1];

@@ -49,7 +49,7 @@ function repairs({ nodes: rows, silent }) {
 /** @param {Subjects["transfers"]} all */
 function moves(all) {
   if (!all.pairs.length) return empty("Nothing is moving.", "Sectors move when nodes join, leave or are replaced.");
-  // A silent node reports no keys, so the whole is counted in sectors.
+  // Overall progress is counted in copies of sectors, not in keys, because a silent node reports no key counts.
   const done = sum(all.pairs, (it) => (it.keys_total ? (it.keys / it.keys_total) * it.copies : it.done));
   const left = all.seconds_left ? `; about ${seconds(all.seconds_left)} left` : "";
   const copies = `${count(all.moves_done)} of ${counted(all.moves, "copy", "copies")} of sectors`;
@@ -69,7 +69,7 @@ function moves(all) {
 /** @param {number} done @param {number} total */
 const progress = (done, total) => meter(done, total, `${count(done)} of ${count(total)}`);
 
-/** Hints for a node that cannot return still count as delivered, though other nodes get them.
+/** The node that some hints are meant for. If it is gone for good, a note says that the present owners get them.
  * @param {number} id */
 function hintTarget(id) {
   const isGone = known.health && (memberOf(id)?.membership ?? "lost") === "lost";

@@ -194,7 +194,8 @@ async function listPrepared() {
 /** @param {string} digits @param {string} verb */
 async function decide(digits, verb) {
   if (!/^[0-9a-f]{4,32}$/.test(digits)) throw wrong("give four or more digits of the id");
-  // A whole id needs no list, so a decision can be repeated.
+  // A full id is not looked up in the list of prepared transactions, so a decision can be repeated after the
+  // transaction has left that list.
   const all = digits.length === 32 ? [{ id: digits }] : await prepared();
   const ids = all.map(({ id }) => id).filter((id) => id.startsWith(digits));
   if (ids.length !== 1) throw wrong(`${ids.length} prepared transactions begin with ${digits}`);

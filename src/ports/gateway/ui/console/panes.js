@@ -24,7 +24,8 @@ export function panes(about) {
     shown.field.focus();
   }
 
-  /** The prompt takes the view's keyspace only here, so that it never changes under a line that is being typed.
+  /** Focuses the prompt when the drawer opens. Only then does the prompt adopt the view's keyspace, so that the
+   * keyspace never changes while a line is being typed.
    * @param {string[]} keys Pressed before there was a field. */
   function enter(keys) {
     const keyspace = address().query.get("keyspace") ?? "";
@@ -38,7 +39,8 @@ export function panes(about) {
   return { tabs: choice("Input", { gtstore: "gtstore", redis: "Redis", form: "2PC form" }, first, show), body, enter };
 }
 
-/** It stops at a key whose effect is not known, so that no line runs that the user has not meant.
+/** Types the keys that were pressed while the prompt was loading. It stops at a key that it cannot imitate, so that no
+ * unintended line runs.
  * @param {string[]} keys @param {HTMLInputElement} field */
 function replay(keys, field) {
   for (const key of keys) {

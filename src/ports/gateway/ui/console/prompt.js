@@ -64,7 +64,7 @@ export function commandPrompt(language = GTSTORE) {
     running = running.then(execute.bind(null, line, failedUses)).catch(reportError);
   }
 
-  /** The field would join the lines, and `DEL a` with `GET b` would delete both.
+  /** Refuses to paste several lines. The field would join them, so `DEL a` followed by `GET b` would delete both keys.
    * @param {ClipboardEvent} event */
   function paste(event) {
     if (!/[\r\n]/.test(event.clipboardData?.getData("text").trim() ?? "")) return;
@@ -89,7 +89,7 @@ export function commandPrompt(language = GTSTORE) {
 }
 
 function lineHistory() {
-  /** The last is the line being typed. */
+  /** The prompt's history. The last item is the line being typed. */
   const lines = [""];
   let at = 0;
   return {

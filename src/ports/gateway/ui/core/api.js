@@ -17,7 +17,7 @@ export class Refusal extends Error {
   }
 }
 
-/** Narrows what was caught. Anything else is a bug, and is thrown on.
+/** Returns a caught error if it is a `Refusal`. Any other error is a bug, and is rethrown.
  * @param {unknown} error */
 export function refusalOf(error) {
   if (error instanceof Refusal) return error;
@@ -42,7 +42,7 @@ export async function send(method, path, { body, headers, signal }) {
   }
   const [sentWith, response] = [login, await attempt()];
   if (response.headers.get("X-GTStore-Code") !== "login_needed" || sentWith !== login || !login.typed) return response;
-  // This process does not know the ticket, and has done nothing.
+  // The server does not know the ticket, and has not run the request. Repeat it with the typed password or token.
   sentWith.usesTyped = true;
   return attempt();
 }

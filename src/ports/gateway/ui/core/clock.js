@@ -1,6 +1,7 @@
 // The cluster's time. A TTL that is worked out by a wrong clock in the browser would end a key early.
 
-/** The history's newest step is some seconds old, so within this the browser's clock is the better one. */
+/** The browser's clock is corrected only if it is further than this from the time of the history's newest metrics,
+ * because those are themselves some seconds old. */
 const TOLERANCE_MS = 20000;
 
 let offsetMs = 0;

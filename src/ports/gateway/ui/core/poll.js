@@ -12,7 +12,8 @@ const RETRY_MS = 5000;
 /** The last response for each subject.
  * @type {Partial<Subjects>} */
 export const known = {};
-/** When the server last answered, and since when it does not, or 0. The window gets "contact" at each change. */
+/** When the server last answered, and when it stopped answering (0 while it answers). Each change sends the event
+ * "contact" to the window. */
 export const contact = { heardAt: 0, lostAt: 0 };
 
 /** @type {Map<keyof Subjects, Poll>} */

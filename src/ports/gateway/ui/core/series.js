@@ -22,14 +22,15 @@ export function followHistory(page, route, params, draw, report) {
   };
   function ask() {
     const path = `/v1/history/${route}?${queryOf(params())}`;
-    // On a slow line, each repeat would discard the answer before it.
+    // Do not repeat a request in flight. Only the newest one's answer is drawn, so on a slow link none would ever be.
     if (document.hidden || awaited === path || asked === stateOf(path)) return;
     [asked, awaited] = [stateOf(path), path];
     const own = ++turn;
     const show = (/** @type {any} */ answer) => {
       if (own !== turn) return;
       awaited = "";
-      // Several times in a long step, because rows arrive late after an outage, or when a node is first asked for.
+      // Ask four times per interval of the series, because rows can arrive late: after an outage, or when a node's rows
+      // are first requested.
       everyMs = (answer.step_ms ?? 60e3) / 4;
       report?.("");
       draw(answer);

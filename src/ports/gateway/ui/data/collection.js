@@ -174,7 +174,8 @@ export class Collection {
     this.ask(`TTL of ${keyText(this.place.path)}`, "Save TTL", { fields, change });
   }
 
-  /** A key that changes all the time can be deleted too, after a second question. */
+  /** Deletes the collection after a confirmation. If it has changed meanwhile, the user is asked again, and the delete
+   * is then unconditional. */
   async remove() {
     const [{ keyspace, path }, { key, version }, { name, length }] = [this.place, this, TYPES[this.type]];
     const [title, change] = [`Delete ${keyText(path)}?`, plainly("DEL", key)];

@@ -14,7 +14,7 @@ import { read as readKey } from "./versions.js";
 
 /** The roles that should hold a complete copy. */
 const HOLDERS = ["coordinator", "replica"];
-/** The next key opens as the last one was left. */
+/** Whether the trace was left unfolded. The next key's trace starts in the same state. */
 let isUnfolded = false;
 
 /** @param {Place} place */

@@ -26,7 +26,7 @@ export class DryRun {
     this.seen = new Set();
     /** The names of fields that the store does not keep. */
     this.unused = new Set();
-    /** The lines of the failures. That of a collection is its first. */
+    /** The numbers of the lines that the import would refuse. A collection has the number of its first line. */
     this.refused = new Set();
     /** Both passes judge expiry by this time, so that they agree. */
     this.now = clusterNow();

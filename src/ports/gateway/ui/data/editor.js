@@ -47,7 +47,7 @@ class Editor {
     /** Reads run one after the other, so that an older one never wins. */
     this.reading = Promise.resolve();
     this.isWriting = false;
-    /** Whether the draft needs a word, because it was not typed just now. */
+    /** Whether to warn of an unsaved draft, because it is left from earlier and was not typed just now. */
     this.isDraftOld = drafts.has(this.name);
 
     this.live = el("span.live");
@@ -87,7 +87,7 @@ class Editor {
     );
     const endHealth = follow("health", () => {
       const { found, refusal } = this.last;
-      // The renewal of a lease is no new version.
+      // Read a lock again with each health poll. Renewing its lease makes no new version, so the watch misses that.
       if (refusal || (found && lockHolder(found))) readSoon();
       this.draw();
     });

@@ -74,7 +74,8 @@ export function listForm(key, row) {
   return { fields: [value.node, !row && field("Place", end)], change };
 }
 
-/** Redis removes by value, so the element first gets one that no other has. It is looked for from the nearer end.
+/** Removes one element of a list. LREM removes by value, so the element is first replaced by a unique value. LREM then
+ * searches from the nearer end.
  * @type {Removal} */
 export function listRemoval(key, row, length) {
   const mark = `deleted-${crypto.getRandomValues(new Uint32Array(2)).join("")}`;
@@ -87,7 +88,7 @@ export function listRemoval(key, row, length) {
 export function setForm(key, row) {
   const member = valueField("Member", 5, row?.words[0]);
   function change() {
-    // The new member comes first, or a set of one would go, and its TTL with it.
+    // Add before removing. Otherwise a set with one member would be deleted in between, and lose its TTL.
     const { commands } = plainly("SADD", key, member.bytes());
     if (row && `${member.bytes()}` !== `${bytesOf(row.words[0])}`) commands.push(["SREM", key, row.words[0]]);
     return { commands, conditions: row ? [seen("The member", ["SISMEMBER", key, row.words[0]], 1)] : [] };

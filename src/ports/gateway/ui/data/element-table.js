@@ -8,14 +8,14 @@ import { table } from "../parts/table.js";
 import { button, choice, empty, notice } from "../parts/widgets.js";
 
 /** @typedef {import("./sources.js").Row} Row @typedef {import("./sources.js").Source} Source */
-/** A page begins `skip` elements behind a cursor, since a step may bring more than fit.
+/** Where a page begins: `skip` elements after a cursor, since one request may return more than fits on a page.
  * @typedef {{cursor: string, skip: number}} Start */
 /** @typedef {{rows: Row[], searched: number, next?: Start}} Sheet */
 
 const ROWS = 50;
 /** Elements in one request, which keeps a search from holding up a node. */
 const STEP_MAX = 2000;
-/** A longer search is not repeated at each change. */
+/** A search that has read more elements than this is not repeated automatically when the collection changes. */
 const SEARCHED_LIVE_MAX = 2000;
 const TYPING_MS = 250;
 
@@ -27,7 +27,7 @@ async function* search(place, source, { cursor, skip }, filter, isReversed) {
   const matches = ({ words }) => words.some((word) => wordText(word ?? "", Infinity).toLowerCase().includes(filter));
   /** @type {Row[]} */
   const rows = [];
-  // A first step that ends with the page lets the next page begin at a cursor.
+  // The first request asks for exactly one page of rows, so that the next page can begin right at a cursor.
   for (let [size, sizeMax, searched] = [ROWS, filter ? STEP_MAX : ROWS, 0]; ; ) {
     const step = { cursor, size, isReversed };
     const replies = await redis(place.keyspace, [source.command(keyWord(place), step)]).catch((error) => {
@@ -117,7 +117,7 @@ export function elementTable(place, source, actions, adder) {
     if (isOutdated) follow();
   }
 
-  /** The collection has changed. */
+  /** Reads the page again after the collection has changed. After a long search it only offers to do so. */
   function follow() {
     if (isReading) isOutdated = true;
     else if (sheet.searched > SEARCHED_LIVE_MAX) again.hidden = false;

@@ -92,7 +92,8 @@ class Export {
     if (others.length) await this.addCollections(others, task);
   }
 
-  /** Their first reads go together, and are all that a small collection needs.
+  /** Exports a batch of collections. The first read of each is sent in one batch, and a small collection needs no
+   * other.
    * @param {Listed[]} batch @param {import("./task.js").Task} task */
   async addCollections(batch, task) {
     const run = runnerOf(this.keyspace, task.signal);

@@ -20,7 +20,7 @@ import { treeView } from "./tree-view.js";
 const ORDERS = { name: "Name", size: "Size", largest: "Largest keys" };
 /** With so few keys, every prefix begins open. */
 const FEW_KEYS = 25;
-/** Lines are described once they have stayed in sight for so long. */
+/** The details of keys are fetched once their lines have been visible for this long. */
 const SETTLE_MS = 120;
 const DETAILS_MAX = 2000;
 
@@ -89,7 +89,7 @@ export class KeyList {
       this.scan.measuresAll = true;
       if (tree.root.unmeasured) this.reload();
     }
-    // Opening another key must not close the way to this one.
+    // Mark the prefixes above this key as opened, so that they stay open when another key is chosen.
     const key = keyLetters(place.path);
     for (const { index = 0 } of key.matchAll(/[:/]/g)) this.opened.set(key.slice(0, index + 1), true);
     this.draw();
@@ -102,7 +102,8 @@ export class KeyList {
     if (this.isAllowed() && this.node.isConnected) this.scan.run(false);
   }
 
-  /** After a write. A long scan is kept, and only its lines in sight are read again. */
+  /** Refreshes the list after a write. A long scan is not repeated: only the details of the visible keys are read
+   * again. */
   noteWrite() {
     if (!this.scan.wasContinued) return this.reload();
     this.details = new Map();

@@ -6,7 +6,7 @@ import { fromLetters, keyText, queryOf, utf8Text } from "../core/keys.js";
 /** @typedef {{keyspace: string, prefix: string}} Scope */
 /** `bytes` is a guess unless it `isMeasured`.
  * @typedef {{key: string, bytes: number, isMeasured: boolean, versions: number}} Listed */
-/** `detail` says why the others are missing.
+/** A key's details. If they could not be read, `detail` has the reason and the other fields are missing.
  * @typedef {{type?: string, total_bytes?: number, expires_ms?: number | null, detail?: string}} Details */
 
 export const PAGE_KEYS = 1000;
@@ -16,7 +16,7 @@ const BATCH_KEYS = 250;
 const RETRY_MS = [250, 750, 2000, 3000, 4000];
 const PRINTABLE = /^[ -~]*$/;
 
-/** Throws for half a surrogate pair.
+/** A text's UTF-8 bytes, with one character for each. Throws if the text has an unpaired surrogate.
  * @param {string} text */
 export const fromText = (text) => (PRINTABLE.test(text) ? text : unescape(encodeURIComponent(text)));
 

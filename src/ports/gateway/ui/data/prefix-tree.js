@@ -133,13 +133,14 @@ export class PrefixTree {
   }
 }
 
-/** A prefix with one child shares its line.
+/** Follows a chain of prefixes with one child each to its end, so that the chain is shown as one line.
  * @param {Entry} entry @returns {Entry} */
 function shortcut(entry) {
   return entry.children?.size === 1 && !entry.cut && !entry.isPartial ? shortcut(childrenOf(entry)[0]) : entry;
 }
 
-/** Returns how many entries are left.
+/** Shrinks a subtree: each prefix keeps its first `kept` children by name and its `kept` largest. Returns how many
+ * entries are left.
  * @param {Entry} entry @param {number} kept @returns {number} */
 function prune(entry, kept) {
   let children = childrenOf(entry);

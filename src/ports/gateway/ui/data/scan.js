@@ -16,10 +16,10 @@ export class Scan {
     this.changed = changed;
     this.measuresAll = measuresAll;
     this.tree = new PrefixTree(scope.prefix);
-    /** Null at the end.
+    /** Where the scan continues; null once it has ended.
      * @type {string | null} */
     this.cursor = "";
-    /** The share of the keyspace that lies behind. */
+    /** The share of the keyspace that has been scanned. */
     this.scanned = 0;
     this.gap = "";
     this.trouble = "";

@@ -45,7 +45,8 @@ const lettersOf = (reply) => (typeof reply === "string" ? fromText(reply) : atob
  * @param {any} reply */
 const digitsOf = (reply) => String(reply?.integer ?? reply ?? -1);
 
-/** Reads with a count that fits the size of the elements.
+/** Returns a function that runs a read with an adaptive count of elements. The count doubles after a success. After an
+ * error it shrinks, and the read is repeated.
  * @param {Run} run */
 function pager(run) {
   let count = FIRST_COUNT;
@@ -172,7 +173,8 @@ export async function writeSlice(run, { key, expiry }, { type, offset, more, ele
       commands.unshift(["DEL", key], ...(type === "stream" ? create : []));
     }
     at += part.length;
-    // With every step, or one that comes after the expiry would bring back a part.
+    // Set the expiry with every write. A write after the key has expired would otherwise recreate a part of it for
+    // good.
     if (expiry.expires_ms) commands.push(["PEXPIREAT", key, expiry.expires_ms]);
     if (expiry.ttl_ms && !more && at === elements.length) commands.push(["PEXPIRE", key, expiry.ttl_ms]);
     (await run(commands, true)).forEach(checked);

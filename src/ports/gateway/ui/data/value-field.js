@@ -46,10 +46,10 @@ export function valueField(label, rows, first = "") {
   /** @param {string} wanted */
   function convert(wanted) {
     const draft = typed();
-    // Text and JSON share their letters, so an unfinished text passes between them.
+    // Text and JSON use the same characters, so a draft can switch between them even if it is not valid yet.
     const kept = draft && format !== "hex" && wanted !== "hex" ? draft.text : null;
     const text = draft && ((area.validity.valid ? render(bytes(), wanted) : null) ?? kept);
-    // Text would give the bytes other line ends, and JSON other spaces.
+    // Bytes typed as hex must survive the switch. The text format could change their line ends, and JSON their spaces.
     const isAltered = format === "hex" && text !== null && `${parse(text, wanted, original)}` !== `${bytes()}`;
     if (draft && (text === null || isAltered)) {
       show(original, draft);

@@ -15,7 +15,7 @@ const ICON_COLOURS = { good: "#12966f", warn: "#d98a00", bad: "#d92d20", info: "
 let viewName = "";
 /** Why the last health check failed, or "". */
 let checkTrouble = "";
-/** Ends the poll of the nodes, which stands in for the history while no manager adds that up.
+/** Stops polling the nodes for their request rates. That poll runs only while the history has no cluster-wide rate.
  * @type {(() => void) | null} */
 let endStandIn = null;
 

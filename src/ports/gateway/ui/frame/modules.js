@@ -30,7 +30,7 @@ export function notLoaded(what) {
   return notice("bad", `${what} could not be loaded. Reload once this server answers, or use another node.`, reload);
 }
 
-/** So that these still open after the server has stopped.
+/** Loads modules while the browser is idle, so that their pages still open after the server has stopped.
  * @param {string[]} names */
 export async function loadWhenIdle(names) {
   await new Promise((go) => setTimeout(go, HEAD_START_MS));

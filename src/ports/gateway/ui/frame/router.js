@@ -26,7 +26,7 @@ export function closeView() {
 
 export function openView() {
   const { path, query } = address();
-  // The page of the earlier store's follower is its form.
+  // A follower of the earlier two-phase-commit store starts with the console open, which has that store's form.
   const wantsConsole = path === "console" || (!location.hash && known.about?.role === "follower");
   const { route, rest } = resolve(path);
   remember({}, rest ? `${route.path}/${rest}` : route.path);

@@ -20,7 +20,7 @@ const TYPING_MS = 250;
 /** @param {string} name @param {string} kind @param {string} href */
 const hit = (name, kind, href) => ({ name, kind, href });
 
-/** The one that is open comes first. */
+/** The names of the keyspaces that the user may read, with the open one first. */
 function keyspaceNames() {
   const open = address().query.get("keyspace");
   const keyspaces = readableKeyspaces().map(({ name }) => name);

@@ -73,7 +73,7 @@ function coverage({ series: { failed }, step_ms: step }) {
   return `${total ? `About ${counted(total, "request")}` : "No recorded request"} failed.`;
 }
 
-/** Why the history has less than it should.
+/** Explains why parts of the history are missing, if any are.
  * @param {Steps} steps @param {boolean} isOfNode */
 function lacks({ series, unsaved }, isOfNode) {
   const isOld = (known.health?.level ?? LEVEL_MIN) < LEVEL_MIN;

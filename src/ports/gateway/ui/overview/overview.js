@@ -73,7 +73,7 @@ function cells(members) {
   );
   const each = members.map(({ id, state }) => {
     const title = `${health.nodeLabel(id)}: ${state}`;
-    // The keyboard passes over them, and has the tiles and the table of nodes.
+    // Tab skips the cells. Keyboard users reach the nodes through the tiles and the table of nodes.
     const props = { href: `#/cluster/nodes/${id}`, title, "aria-label": title, tabindex: -1 };
     return el(`a.${health.levelOf(state)}`, props, `${id}`);
   });

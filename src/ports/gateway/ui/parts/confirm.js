@@ -17,7 +17,7 @@ export function confirmAction({ title, effect, command, verb, details, name = ""
   typed.addEventListener("input", () => (agree.disabled = typed.value.trim() !== name));
   typed.addEventListener("keydown", (event) => {
     if (event.key !== "Enter") return;
-    // The key would also press the button that gets the focus back.
+    // Otherwise this Enter would also press the button that gets the focus when the dialog closes.
     event.preventDefault();
     agree.click();
   });

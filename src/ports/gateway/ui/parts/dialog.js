@@ -8,7 +8,7 @@ import { button } from "./widgets.js";
 export function openDialog(dialog) {
   document.body.append(dialog);
   dialog.showModal();
-  // The login has ended. It would cover the form, and show the last user's data.
+  // If the login has ended, close the dialog at once. It would cover the login form, and show the last user's data.
   if (byId("main").hidden) dialog.close();
   return new Promise((resolve) => {
     dialog.addEventListener("close", () => {
@@ -18,7 +18,7 @@ export function openDialog(dialog) {
   });
 }
 
-/** A link in it closes it.
+/** Shows a dialog that only informs. A click on a link in it closes it.
  * @param {string} title @param {Children[]} body */
 export function inform(title, ...body) {
   /** @param {{target: Element}} event */

@@ -6,7 +6,7 @@ import { empty, note, sign } from "./widgets.js";
 
 const AROUND_MS = 5 * 60e3;
 
-/** A user's name keeps its case.
+/** An event's text for display. It is capitalised, unless it begins with a user's name.
  * @param {ClusterEvent} event */
 export const eventText = ({ text, user }) => withNames(user ? text : capital(text));
 

@@ -16,7 +16,7 @@ export function filter(page, name, changed) {
   page.follow(["health", "keyspaces"], ({ health, keyspaces }) => {
     const all = name === "node" ? health?.members.map(({ id }) => `${id}`) : keyspaces?.map((it) => it.name);
     const label = (/** @type {string} */ value) => (name === "node" ? nodeLabel(Number(value)) : value);
-    // A former member still has a past.
+    // Keep the chosen value even if it no longer exists, since a former member still has a history.
     const values = [...new Set(["", ...(all ?? []), chosen])];
     update(list, values.map((value) => el("option", { value }, value ? label(value) : `All ${name}s`)));
     if (list.value !== chosen) list.value = chosen;

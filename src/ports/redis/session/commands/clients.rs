@@ -1,9 +1,11 @@
 //! CLIENT and its subcommands. They concern the connections of this node alone.
 
+use super::caching;
 use super::words::{is, label, number, quote, too_many_words};
 use crate::redis::run::Database;
 use crate::redis::session::multi::Multi;
 use crate::redis::session::state::{Context, Pause, ReplyMode, Session, Stage};
+use crate::redis::session::tracking::Mode;
 use bytes::Bytes;
 use gtstore_protocol::wire::peer::Topic;
 use gtstore_values::commands::integer;
@@ -17,6 +19,7 @@ pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Rep
         ("getname", _) if session.choices.name.is_empty() => return Ok(Reply::Nil),
         ("getname", _) => return Ok(Reply::bulk(session.choices.name.clone())),
         ("info", _) => return Ok(Reply::Text(line(cx, cx.session))),
+        ("tracking" | "caching" | "trackinginfo" | "getredir", _) => return caching::run(cx, sub, args),
         ("list", _) => return list(cx, args),
         ("kill", [addr]) => {
             if kill(cx, |session| *addr == session.peer.to_string()) == 0 {
@@ -122,6 +125,8 @@ fn line(cx: &Context<'_>, session: &Session) -> String {
         ('P', session.subscriber.is_subscribed()),
         ('x', session.multi.is_some()),
         ('b', session.is_blocked()),
+        ('t', session.tracking.is_some()),
+        ('B', session.tracking.is_some_and(|tracking| tracking.mode == Mode::Broadcast)),
         ('r', choices.reads_stale),
     ];
     let flags: String = flags.iter().filter(|flag| flag.1).map(|flag| flag.0).collect();

@@ -8,9 +8,9 @@
 
 use super::words::{map, number};
 use crate::redis::run::Database;
+use crate::redis::session::addresses::{Address, long_id, reachable};
 use crate::redis::session::state::Context;
 use bytes::Bytes;
-use core::net::IpAddr;
 use gtstore_protocol::ring::{HASH_SLOTS, Table, hash_slot};
 use gtstore_protocol::types::{KeyspaceId, NodeId, SectorId};
 use gtstore_values::commands::integer;
@@ -36,7 +36,7 @@ pub(super) fn run(cx: &Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, 
             let count = count.map_err(|_| Reply::fixed_error("ERR Invalid slot or number of keys"))?;
             Reply::bulks(keys_in_slot(cx, table()?, integer(slot)?)?.into_iter().take(count))
         }
-        ("myid", _) => Reply::bulk(name(table()?, cx.host.id())),
+        ("myid", _) => Reply::bulk(long_id(table()?, cx.host.id())),
         ("info", _) => Map::new(cx, table()?).info(),
         ("slots", _) => Map::new(cx, table()?).slots(),
         ("shards", _) => Map::new(cx, table()?).shards(),
@@ -51,7 +51,7 @@ pub(in crate::redis::session) fn slots(cx: &Context<'_>) -> (Vec<RangeInclusive<
         for &(first, last, node) in &map.ranges {
             let slots = first as u16..=last as u16;
             match map.masters.get(&node).filter(|_| node != map.me) {
-                Some((host, port)) => foreign.push((slots, format!("{host}:{port}"))),
+                Some(Address { host, port }) => foreign.push((slots, format!("{host}:{port}"))),
                 None => own.push(slots),
             }
         }
@@ -69,17 +69,12 @@ fn keys_in_slot(cx: &Context<'_>, table: &Table, slot: i64) -> Result<Vec<Bytes>
     keys.ok_or(Reply::fixed_error("ERR the sector of this slot has too many keys to look through; use SCAN"))
 }
 
-/// A node's name: 40 hexadecimal digits. Tools show the first few, so the node's id comes first.
-fn name(table: &Table, node: NodeId) -> String {
-    format!("{:08x}{:032x}", node.0, table.cluster_id.0)
-}
-
 /// Which node a client should ask for which slots.
 struct Map<'a> {
     table: &'a Table,
     me: NodeId,
-    /// Host and port of the nodes that the client can reach, this one included.
-    masters: BTreeMap<NodeId, (String, u16)>,
+    /// The nodes that the client can reach, this one included.
+    masters: BTreeMap<NodeId, Address>,
     /// First slot, last slot and master, in order. Empty until the cluster serves.
     ranges: Vec<(usize, usize, NodeId)>,
     /// The number of slots that have no healthy owner.
@@ -88,7 +83,8 @@ struct Map<'a> {
 
 impl<'a> Map<'a> {
     fn new(cx: &Context<'_>, table: &'a Table) -> Self {
-        let (me, masters) = (cx.host.id(), masters(cx, table));
+        let (me, masters) =
+            (cx.host.id(), reachable(cx.host, &cx.shared.options, table, cx.session.local.ip()));
         // Numbered databases have as many copies as the default keyspace, and so the same leaders.
         let keyspace = table.keyspace(Database::default().keyspace()).map_or(KeyspaceId(0), |found| found.0);
         let width = usize::from(HASH_SLOTS) / table.sectors.len().max(1);
@@ -134,18 +130,19 @@ impl<'a> Map<'a> {
 
     fn slots(&self) -> Reply {
         let range = |&(first, last, node): &(usize, usize, NodeId)| {
-            let (host, port) = self.masters.get(&node)?;
-            let master = vec![Reply::bulk(host.clone()), number(*port), Reply::bulk(name(self.table, node))];
+            let Address { host, port } = self.masters.get(&node)?;
+            let master =
+                vec![Reply::bulk(host.clone()), number(*port), Reply::bulk(long_id(self.table, node))];
             Some(Reply::Array(vec![number(first), number(last), Reply::Array(master)]))
         };
         Reply::Array(self.ranges.iter().filter_map(range).collect())
     }
 
     fn shards(&self) -> Reply {
-        let shard = |(&node, (host, port)): (&NodeId, &(String, u16))| {
+        let shard = |(&node, Address { host, port }): (&NodeId, &Address)| {
             let slots = self.ranges_of(node).flat_map(|(first, last)| [number(first), number(last)]);
             let master = map([
-                ("id", Reply::bulk(name(self.table, node))),
+                ("id", Reply::bulk(long_id(self.table, node))),
                 ("port", number(*port)),
                 ("ip", Reply::bulk(host.clone())),
                 ("endpoint", Reply::bulk(host.clone())),
@@ -160,8 +157,8 @@ impl<'a> Map<'a> {
 
     fn nodes(&self) -> Reply {
         let mut text = String::new();
-        for (&node, (host, port)) in &self.masters {
-            let (name, myself) = (name(self.table, node), if node == self.me { "myself," } else { "" });
+        for (&node, Address { host, port }) in &self.masters {
+            let (name, myself) = (long_id(self.table, node), if node == self.me { "myself," } else { "" });
             let _ =
                 write!(text, "{name} {host}:{port}@0 {myself}master - 0 0 {} connected", self.table.epoch.0);
             for (first, last) in self.ranges_of(node) {
@@ -172,31 +169,4 @@ impl<'a> Map<'a> {
         }
         Reply::Text(text)
     }
-}
-
-/// The nodes whose Redis port the client can reach. A port on loopback serves only clients on the node's own machine.
-fn masters(cx: &Context<'_>, table: &Table) -> BTreeMap<NodeId, (String, u16)> {
-    let (me, local) = (cx.host.id(), cx.session.local);
-    let machine = |node| {
-        let (host, _) = split(&table.members.get(&node)?.addr)?;
-        Some(host).filter(|host| !is_loopback(host))
-    };
-    let reachable = |node| {
-        let addr = if node == me { &cx.shared.options.addr } else { cx.host.redis_addr(node)? };
-        let is_near = local.ip().to_canonical().is_loopback() && machine(node) == machine(me);
-        split(addr).filter(|(host, _)| is_near || !is_loopback(host)).map(|addr| (node, addr))
-    };
-    let mut masters: BTreeMap<_, _> = table.present().filter_map(|(node, _)| reachable(node)).collect();
-    masters.entry(me).or_insert_with(|| (local.ip().to_canonical().to_string(), local.port()));
-    masters
-}
-
-/// Host and port. Redis writes IPv6 addresses without brackets.
-fn split(addr: &str) -> Option<(String, u16)> {
-    let (host, port) = addr.rsplit_once(':')?;
-    Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
-}
-
-fn is_loopback(host: &str) -> bool {
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }

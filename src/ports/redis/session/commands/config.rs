@@ -34,11 +34,11 @@ pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Rep
     Ok(Reply::OK)
 }
 
-fn settings(cx: &Context<'_>) -> [(&'static str, String); 14] {
+fn settings(cx: &Context<'_>) -> Vec<(&'static str, String)> {
     let (options, slow, memory) = (&cx.shared.options, &cx.shared.activity.slow, Memory::of(cx));
     let database = cx.host.table().and_then(|table| table.keyspace(cx.session.choices.database.keyspace()));
     let durability = database.map_or(options.durability, |(_, keyspace)| keyspace.settings.durability);
-    [
+    let mut settings = vec![
         ("appendfsync", if durability == Durability::Sync { "always" } else { "no" }.to_owned()),
         ("appendonly", "yes".to_owned()),
         ("bind", options.bound.ip().to_string()),
@@ -53,7 +53,9 @@ fn settings(cx: &Context<'_>) -> [(&'static str, String); 14] {
         (SLOWER_THAN, slow.slower_than_us.to_string()),
         (ENTRIES_MAX, slow.entries_max.to_string()),
         ("timeout", "0".to_owned()),
-    ]
+    ];
+    settings.extend((!options.is_cluster).then(|| ("cluster-enabled", "no".to_owned())));
+    settings
 }
 
 /// CONFIG SET. It sets all the settings or none. A fixed setting may be set to the value that it has.

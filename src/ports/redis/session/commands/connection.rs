@@ -6,6 +6,7 @@ use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::access;
 use crate::redis::session::host::Host;
 use crate::redis::session::state::{Choices, Context, LoginState, Session};
+use crate::redis::session::tracking::{self, Mode};
 use bytes::Bytes;
 use gtstore_access::{Need, login_of};
 use gtstore_protocol::wire::hello::Login;
@@ -75,20 +76,24 @@ pub(super) fn hello(cx: &mut Context<'_>, args: &[Bytes]) -> Result<Reply, Reply
     if let Some(Err(why)) = cx.session.caller.as_ref().map(|caller| caller.require("hello", &[Need::Login])) {
         return Err(access::error(&why));
     }
+    if protocol == Some(Protocol::Two) && cx.session.tracking.is_some() {
+        return Err(Reply::fixed_error("ERR tracking needs RESP3; send CLIENT TRACKING OFF first"));
+    }
     let choices = &mut cx.session.choices;
     choices.protocol = protocol.unwrap_or(choices.protocol);
     if let Some(name) = name {
         choices.name = name;
     }
-    Ok(map([
+    let fields = [
         ("server", Reply::bulk("redis")),
         ("version", Reply::bulk(REDIS_VERSION)),
         ("proto", Reply::Integer(choices.protocol as i64)),
         ("id", number(cx.session.id)),
-        ("mode", Reply::bulk("standalone")),
+        ("mode", Reply::bulk(cx.session.mode())),
         ("role", Reply::bulk("master")),
         ("modules", Reply::Array(Vec::new())),
-    ]))
+    ];
+    Ok(map(fields.into_iter().filter(|(name, _)| !(cx.session.is_sentinel && *name == "role"))))
 }
 
 /// `AUTH [user] password`.
@@ -114,7 +119,11 @@ fn log_in(session: &mut Session, user: &[u8]) -> Result<(), Reply> {
 }
 
 pub(super) fn select(cx: &mut Context<'_>, word: &[u8]) -> Result<Reply, Reply> {
-    cx.session.choices.database = database(cx.host, word)?;
+    let database = database(cx.host, word)?;
+    if let Some(tracking) = cx.session.tracking.filter(|tracking| tracking.mode == Mode::Broadcast) {
+        tracking::listen(cx, tracking.id, &database)?;
+    }
+    cx.session.choices.database = database;
     Ok(Reply::OK)
 }
 
@@ -136,6 +145,7 @@ pub(super) fn reset(cx: &mut Context<'_>) -> Reply {
     cx.session.login = LoginState::Idle;
     cx.session.unwatch();
     cx.shared.hub.forget(cx.session);
+    cx.shared.tracker.forget(cx.session);
     cx.shared.activity.monitors.remove(&cx.session.conn);
     Reply::Status("RESET")
 }

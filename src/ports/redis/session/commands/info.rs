@@ -4,6 +4,7 @@ use super::memory::Memory;
 use super::words::is;
 use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::activity::Counts;
+use crate::redis::session::sentinel;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
 use gtstore_protocol::wire::peer::Topic;
@@ -27,18 +28,26 @@ const SECTIONS: [Section; 10] = [
     ("Replication", true, |_| fixed(&["role:master", "connected_slaves:0", "master_repl_offset:0"])),
     ("CPU", true, |cx| vec![format!("used_cpu_user:{:.6}", cx.host.cpu_us() as f64 / 1e6)]),
     ("Commandstats", false, commands),
-    // Cluster clients require this line. The others go by `redis_mode`, and would keep to database 0 if that said
-    // `cluster`.
-    ("Cluster", true, |_| fixed(&["cluster_enabled:1"])),
+    // Cluster clients require a 1 here. The others go by `redis_mode`.
+    ("Cluster", true, |cx| vec![format!("cluster_enabled:{}", u8::from(cx.shared.options.is_cluster))]),
     ("Keyspace", true, keyspace),
+];
+
+/// The sections of the sentinel's own port. Some clients recognise a sentinel by the last one.
+const SENTINEL_SECTIONS: [Section; 4] = [
+    ("Server", true, server),
+    ("Clients", true, clients),
+    ("Stats", true, stats),
+    ("Sentinel", true, sentinel::info),
 ];
 
 /// `INFO [section...]`.
 pub(super) fn info(cx: &mut Context<'_>, args: &[Bytes]) -> Reply {
     let has = |name: &str| args.iter().any(|word| is(word, name));
     let (wants_all, wants_usual) = (has("all") || has("everything"), args.is_empty() || has("default"));
+    let all: &[Section] = if cx.session.is_sentinel { &SENTINEL_SECTIONS } else { &SECTIONS };
     let meant =
-        SECTIONS.iter().filter(|(title, is_usual, _)| wants_all || (wants_usual && *is_usual) || has(title));
+        all.iter().filter(|(title, is_usual, _)| wants_all || (wants_usual && *is_usual) || has(title));
     let sections = meant.map(|(title, _, lines)| {
         lines(cx).iter().fold(format!("# {title}\r\n"), |text, line| text + line + "\r\n")
     });
@@ -55,11 +64,11 @@ fn server(cx: &mut Context<'_>) -> Lines {
         format!("redis_version:{REDIS_VERSION}"),
         format!("gtstore_version:{}", env!("CARGO_PKG_VERSION")),
         format!("gtstore_node:{}", cx.host.id()),
-        "redis_mode:standalone".to_owned(),
+        format!("redis_mode:{}", cx.session.mode()),
         format!("arch_bits:{}", usize::BITS),
         format!("process_id:{}", options.pid),
         format!("run_id:{:040x}", options.run_id),
-        format!("tcp_port:{}", options.bound.port()),
+        format!("tcp_port:{}", cx.session.local.port()),
         format!("server_time_usec:{}000", cx.now.wall.0),
         format!("uptime_in_seconds:{seconds}"),
         format!("uptime_in_days:{}", seconds / 86_400),
@@ -73,6 +82,7 @@ fn clients(cx: &mut Context<'_>) -> Lines {
         format!("connected_clients:{}", cx.others.len() + 1),
         format!("blocked_clients:{blocked}"),
         format!("pubsub_clients:{}", all.filter(|session| session.subscriber.is_subscribed()).count()),
+        format!("tracking_clients:{}", cx.shared.tracker.client_count()),
     ]
 }
 
@@ -95,6 +105,7 @@ fn stats(cx: &mut Context<'_>) -> Lines {
         format!("total_commands_processed:{commands}"),
         format!("instantaneous_ops_per_sec:{}", activity.per_second(cx.now.mono)),
         format!("evicted_keys:{}", Memory::of(cx).evicted),
+        format!("tracking_total_keys:{}", cx.shared.tracker.key_count()),
         format!("total_error_replies:{}", activity.metrics.errors),
         format!("pubsub_channels:{}", cx.shared.hub.count(Topic::Channel)),
         format!("pubsub_patterns:{}", cx.shared.hub.count(Topic::Pattern)),

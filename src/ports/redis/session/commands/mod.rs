@@ -1,6 +1,7 @@
 //! The commands that a session answers from what its node knows. None of them changes a key.
 
 mod acl;
+mod caching;
 mod catalog;
 mod clients;
 mod cluster;
@@ -10,13 +11,16 @@ mod info;
 mod memory;
 mod words;
 
+pub(super) use caching::asks_for_broadcast;
 pub(super) use cluster::{Ranges, slots};
 pub(super) use connection::{database, login_in};
 
+use super::host::Options;
 use super::multi::cost;
 use super::pubsub;
 use super::redirect;
 use super::scripts;
+use super::sentinel;
 use super::state::{Context, Stage};
 use gtstore_values::call::Call;
 use gtstore_values::reply::Reply;
@@ -34,6 +38,9 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
     let (family, sub) = name.split_once('|').unwrap_or((name, ""));
     let args = call.args.get(if sub.is_empty() { 1 } else { 2 }..).unwrap_or_default();
     cx.session.turn_requests += cost(call) - 1;
+    if let Some(refusal) = turned_off(&cx.shared.options, own, family) {
+        return refusal;
+    }
     let outcome = match (own, args) {
         (Own::Ping, [] | [_]) if cx.session.subscriber.only_listens(cx.session.choices.protocol) => {
             Ok(Reply::bulks(["pong".into(), args.first().cloned().unwrap_or_default()]))
@@ -53,6 +60,7 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
             let (seconds, ms) = (cx.now.wall.0 / 1000, cx.now.wall.0 % 1000);
             Ok(Reply::bulks([seconds, ms * 1000].map(|number| number.to_string().into())))
         }
+        (Own::Role, _) if cx.session.is_sentinel => Ok(sentinel::role(cx)),
         (Own::Role, _) => {
             Ok(Reply::Array(vec![Reply::bulk("master"), Reply::Integer(0), Reply::Array(Vec::new())]))
         }
@@ -73,6 +81,7 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
         (Own::Cluster, _) => cluster::run(cx, sub, args),
         (Own::Command, _) => catalog::run(sub, args),
         (Own::Config, _) => config::run(cx, sub, args),
+        (Own::Sentinel, _) => sentinel::run(cx, sub, args),
         (Own::SlowLog, _) => config::slowlog(cx, sub, args),
         (Own::Script, _) => scripts::run_here(cx, call),
         (Own::Ping | Own::Echo | Own::Select | Own::Multi | Own::Exec | Own::Discard | Own::Watch, _) => {
@@ -85,6 +94,18 @@ pub(super) fn run(cx: &mut Context<'_>, call: &Call) -> Reply {
         _ => {}
     }
     outcome.unwrap_or_else(|error| error)
+}
+
+/// The error for a command of Redis Cluster or Sentinel, if the node's settings turn that off. It begins as in a plain
+/// Redis.
+fn turned_off(options: &Options, own: Own, family: &str) -> Option<Reply> {
+    let is_of_cluster = || family == "cluster" || matches!(own, Own::Asking | Own::ReadOnly | Own::ReadWrite);
+    if !options.is_cluster && is_of_cluster() {
+        return Some(Reply::fixed_error("ERR This instance has cluster support disabled"));
+    }
+    (options.sentinel.names.is_empty() && family == "sentinel").then_some(Reply::fixed_error(
+        "ERR unknown command 'sentinel', because this node has `--redis-sentinel off`",
+    ))
 }
 
 fn done(change: impl FnOnce()) -> Result<Reply, Reply> {

@@ -174,11 +174,41 @@ impl Delivery {
 }
 
 impl Readers<'_> {
+    /// Writes a message of this node's sentinel to those of `conns` that are subscribed to its channel. Patterns count
+    /// only at the sentinel's port, because an application that listens to `*` does not expect such a message.
+    pub(in crate::redis::session) fn push_local(
+        &mut self,
+        conns: &BTreeSet<ConnId>,
+        channel: &'static str,
+        payload: &Bytes,
+    ) {
+        for conn in conns {
+            let Some(session) = self.sessions.get_mut(conn).filter(|it| it.stage == Stage::Open) else {
+                continue;
+            };
+            let own = &session.subscriber.subscriptions;
+            let by_name =
+                own.of(Topic::Channel).contains(channel.as_bytes()).then(|| vec![Reply::bulk("message")]);
+            let by_patterns = (own.of(Topic::Pattern).iter())
+                .take_while(|_| session.is_sentinel)
+                .filter(|pattern| glob::matches(pattern, channel.as_bytes()))
+                .map(|pattern| vec![Reply::bulk("pmessage"), Reply::Bulk(pattern.clone())]);
+            let pushes: Vec<_> = by_name.into_iter().chain(by_patterns).collect();
+            for mut words in pushes {
+                words.extend([Reply::bulk(channel), Reply::Bulk(payload.clone())]);
+                encode_push(&words, session.choices.protocol, &mut session.out);
+                session.subscriber.fed_at = Some(self.now);
+                session.touch(self.touched);
+                self.metrics.delivered += 1;
+            }
+        }
+    }
+
     /// Closes the subscribers that may have missed a message between `from` and `to`. They get no error reply, because
     /// clients subscribe again only after a lost connection.
     pub(super) fn end_missed(&mut self, from: Instant, to: Instant) {
         let mut count = 0;
-        for session in self.sessions.values_mut().filter(|it| it.stage == Stage::Open) {
+        for session in self.sessions.values_mut().filter(|it| it.stage == Stage::Open && !it.is_sentinel) {
             let (first, latest) = session.subscriber.subscribed;
             if session.subscriber.is_subscribed() && from <= latest && first <= to {
                 session.stage = Stage::Ended;

@@ -19,8 +19,9 @@ pub(super) use hub::Hub;
 pub(super) use subscriber::Subscriber;
 
 use super::pipeline::{PendingJob, Reach};
+use super::sentinel;
 use super::state::{Context, Session, Stage, Then};
-use crate::limits::{REDIS_BATCH_WAIT_MS, REDIS_SUBSCRIPTIONS_MAX};
+use crate::limits::{REDIS_BATCH_WAIT_MS, REDIS_SUBSCRIPTIONS_MAX, SENTINEL_SUBSCRIPTIONS_MAX};
 use crate::redis::resp::encode_push;
 use crate::redis::run::{JobId, Outcome};
 use bytes::Bytes;
@@ -30,9 +31,9 @@ use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::peer::{Audience, Item, Publication, Topic};
 use gtstore_values::call::Call;
 use gtstore_values::commands::glob;
-use gtstore_values::need_to_hear;
 use gtstore_values::reply::{Fate, Reply};
 use gtstore_values::table::{Own, PubSub};
+use gtstore_values::{SWITCH_MASTER, need_to_hear};
 use replies::Form;
 
 const NOT_JOINED: Reply = Fate::Transient.fixed_error("CLUSTERDOWN this node has not joined its cluster yet");
@@ -98,8 +99,8 @@ pub(super) fn unless_deferred(cx: &mut Context<'_>, name: &'static str, reply: R
     None
 }
 
-/// Whether a command is a PUBLISH that may start while jobs are in flight. It may if those are deferred replies, since
-/// the node keeps the order of messages.
+/// Whether a command is a PUBLISH that may start before earlier commands have their replies. It may if those only wait
+/// for the nodes' answers to pub/sub messages, since the node keeps messages in order.
 pub(super) fn overlaps(session: &Session, own: Option<Own>) -> bool {
     matches!(own, Some(Own::PubSub(PubSub::Publish(_))))
         && session.subscriber.deferred > 0
@@ -148,7 +149,8 @@ pub(super) fn refusal(session: &Session, call: &Call) -> Option<Reply> {
 
 /// Whether a caller may have all subscriptions of a session.
 pub(super) fn may_keep(caller: &Caller, session: &Session) -> bool {
-    session.subscriber.subscriptions.all().all(|(topic, name)| caller.meets(need_to_hear(topic, name)))
+    sentinel::may_hear_all(caller, session)
+        || session.subscriber.subscriptions.all().all(|(topic, name)| caller.meets(need_to_hear(topic, name)))
 }
 
 /// Publishes the messages that a script has left in its reply, and returns the rest. If the node is cut off, so that
@@ -200,21 +202,31 @@ fn publication(cx: &mut Context<'_>, topic: Topic, channel: &Bytes, payload: &By
 }
 
 fn add(cx: &mut Context<'_>, topic: Topic, names: &[Bytes]) -> Result<(), Reply> {
-    cx.host.table().ok_or(NOT_JOINED)?;
-    // Many clients ignore an error here, and subscribe again only after a lost connection.
-    if let Some(why) = close_if_isolated(cx) {
-        return Err(isolated(why));
+    // Subscriptions at the sentinel's port get only this node's own messages, so no other node learns of them.
+    let is_local = cx.session.is_sentinel;
+    if !is_local {
+        cx.host.table().ok_or(NOT_JOINED)?;
+        // Many clients ignore an error here, and subscribe again only after a lost connection.
+        if let Some(why) = close_if_isolated(cx) {
+            return Err(isolated(why));
+        }
     }
     for name in names {
         if topic == Topic::Pattern { glob::checked(name).map(drop) } else { hub::checked_name(name) }?;
     }
-    if cx.session.subscriber.subscriptions.len() + names.len() > REDIS_SUBSCRIPTIONS_MAX {
-        return Err(Reply::error(format!(
-            "ERR a connection has at most {REDIS_SUBSCRIPTIONS_MAX} subscriptions"
-        )));
+    let count_max = if is_local { SENTINEL_SUBSCRIPTIONS_MAX } else { REDIS_SUBSCRIPTIONS_MAX };
+    if cx.session.subscriber.subscriptions.len() + names.len() > count_max {
+        return Err(Reply::error(format!("ERR a connection has at most {count_max} subscriptions")));
     }
     for name in names {
-        cx.shared.hub.subscribe(cx.now.mono, cx.session, topic, name);
+        if is_local {
+            cx.session.subscriber.subscriptions.insert(topic, name);
+        } else {
+            cx.shared.hub.subscribe(cx.now.mono, cx.session, topic, name);
+        }
+        if is_local || (topic == Topic::Channel && name == SWITCH_MASTER.as_bytes()) {
+            cx.shared.switches.listen(cx.now.mono, cx.session.local.ip(), cx.session.conn);
+        }
         confirm(cx.session, ["subscribe", "psubscribe", "ssubscribe"], topic, Some(name.clone()));
     }
     Ok(())

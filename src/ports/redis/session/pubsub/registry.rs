@@ -39,10 +39,8 @@ impl Registry {
         topic: Topic,
         name: &[u8],
     ) -> Bit {
-        // A slice would keep the whole receive buffer alive.
-        let (bit, name) = (Bit::of(topic, name), Bytes::copy_from_slice(name));
-        if own.names[topic as usize].insert(name.clone()) {
-            own.bytes += REDIS_SUBSCRIPTION_BYTES + name.len();
+        let bit = Bit::of(topic, name);
+        if let Some(name) = own.insert(topic, name) {
             self.names[topic as usize].entry((bit, name)).or_default().insert(conn);
             bit.put(&mut self.filter, true);
         }
@@ -98,6 +96,16 @@ impl Registry {
 }
 
 impl Subscriptions {
+    /// Adds a subscription. Returns the stored name, unless the session had it already.
+    pub(super) fn insert(&mut self, topic: Topic, name: &[u8]) -> Option<Bytes> {
+        // A slice would keep the whole receive buffer alive.
+        let name = Bytes::copy_from_slice(name);
+        self.names[topic as usize].insert(name.clone()).then(|| {
+            self.bytes += REDIS_SUBSCRIPTION_BYTES + name.len();
+            name
+        })
+    }
+
     pub(super) fn of(&self, topic: Topic) -> &BTreeSet<Bytes> {
         &self.names[topic as usize]
     }

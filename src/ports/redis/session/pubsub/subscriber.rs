@@ -57,6 +57,11 @@ impl Subscriber {
         self.subscriptions.of(topic).len()
     }
 
+    /// Notes that the session was given a push of another kind, which counts against the same limit on unread bytes.
+    pub(in crate::redis::session) fn note_fed(&mut self, now: Instant) {
+        self.fed_at = Some(now);
+    }
+
     /// Ends a turn. Returns whether the session's output must wait.
     #[inline]
     pub(in crate::redis::session) fn end_turn(&mut self) -> bool {
@@ -78,7 +83,8 @@ impl Subscriber {
         let Some(now) = self.fed_at.take() else { return false };
         let bytes_max = budget.per_request(REDIS_SUBSCRIBER_BYTES_MAX);
         self.bytes_high = bytes_max / (REDIS_SUBSCRIBER_BYTES_MAX / REDIS_SUBSCRIBER_BYTES_HIGH);
-        // With a smaller backlog, it may be only the kernel's buffer that takes bytes, and not the client.
+        // The client counts as reading only if bytes have left a large backlog. From a small backlog they may just have
+        // moved into the kernel's socket buffer.
         if before > self.bytes_high / 2 && unsent < before + added {
             self.reads_until = now.after_ms(REDIS_SUBSCRIBER_READS_MS);
         }

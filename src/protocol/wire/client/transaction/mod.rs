@@ -19,6 +19,7 @@ use std::fmt;
 /// hold, and `otherwise` if any fails.
 ///
 /// ```
+/// # mod gtstore { pub use gtstore_client as client; }
 /// use gtstore::client::{Comparison, Op, Relation, Transaction};
 ///
 /// let transfer = Transaction::new()

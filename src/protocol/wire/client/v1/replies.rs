@@ -14,12 +14,12 @@ impl SelfReport {
     /// only if `with_condition` is set.
     #[must_use]
     pub fn to_reply(&self, with_condition: bool) -> ClientReply {
-        let mut bytes = encode(self);
-        if !with_condition {
-            // Leave out the report's `condition` by cutting it off the end, with the `memory` after it.
-            let memory_bytes = self.memory.map_or(0, |memory| encode(&memory).len());
-            bytes.truncate(bytes.len() - encode(&self.condition).len() - memory_bytes);
+        if with_condition {
+            return ClientReply::Table(encode(self));
         }
+        // Without the later fields, `condition` can be cut off the end.
+        let mut bytes = encode(&Self { memory: None, redis_refusals: None, ..self.clone() });
+        bytes.truncate(bytes.len() - encode(&self.condition).len());
         ClientReply::Table(bytes)
     }
 

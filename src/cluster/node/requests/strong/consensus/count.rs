@@ -92,7 +92,8 @@ pub struct Turnout {
     /// Owners that have been out of touch, and so may have lost data since they voted.
     pub lost: Owners,
     pub reached_all: bool,
-    /// Whether the round is late, so that a comparison no longer waits for all owners.
+    /// Whether the round's votes are late. A [`Motion::Compare`] waits for the votes of all owners until then, and
+    /// afterwards only for a majority.
     pub is_overdue: bool,
     pub has_timed_out: bool,
 }

@@ -125,7 +125,8 @@ impl DeadKeys {
             let removable = self.removable_at(shard, &outline, env);
             let mut at = removable;
             if let Some(stamp) = pinned_since(&outline, env) {
-                // A stamp in the future says nothing of the register's age, so its ballot decides.
+                // If the stamp is in the future, it says nothing of the register's age. The register then counts as old
+                // if its ballot is at most `aged`.
                 let is_stuck = stamp.wall().0.saturating_add(STUCK_MS) <= now.0
                     || ballot_of(&outline).is_some_and(|ballot| stamp.wall() > now && ballot <= self.aged);
                 if is_stuck && walk.stuck < STUCK_AT_ONCE {
@@ -204,9 +205,10 @@ impl DeadKeys {
 
     /// When a register may be removed.
     ///
-    /// If the clocks were ahead, the shard's horizon may be in the future, and with it the stamps of all new keys. Such
-    /// keys are judged by the age of their ballots. Stamps far above the horizon are not, because removing their keys
-    /// would raise the horizon to them.
+    /// The shard's *horizon* is the highest stamp that it has removed, and new keys are stamped above it. If the clocks
+    /// were once ahead, these stamps may be in the future, so such keys are judged by the age of their ballots. A key
+    /// that is stamped far above the horizon must wait for its time, because its removal would raise the horizon that
+    /// far.
     fn removable_at(&self, shard: Shard, outline: &Outline, env: &Env) -> WallMs {
         let is_free = |stamp, expiry| !pins(stamp, env) && reported_expiry(stamp, expiry, env).is_none();
         let Some(sibling) = outline.winner().filter(|sibling| is_free(sibling.stamp, sibling.expiry)) else {

@@ -58,8 +58,8 @@ pub struct Lead {
     ballot: Ballot,
     /// The highest term that another owner is known to have promised, or may have forgotten.
     rival: Term,
-    /// The term that began right after this node last jumped to a term taken from the clock. Any other term may be
-    /// below one that a majority had promised before it lost its data.
+    /// The term that [`skip_lost_terms`](Self::skip_lost_terms) last derived from the clock. Owners that have lost
+    /// their data have forgotten their promises too, and only this term is known to be above those.
     after_skip: Option<Term>,
     phase: Phase,
     /// The number of terms that have failed in a row.
@@ -318,14 +318,15 @@ impl Lead {
         }
     }
 
-    /// Handles the background sweep's visit to the shard. Returns whether a scan of the shard's keys begins.
+    /// Starts a scan for the shard's tombstones and expired values, if this node leads the shard and a scan is due. The
+    /// background sweep calls this periodically. Returns whether a scan has started.
     pub fn visit(&mut self, env: &Env) -> bool {
         self.check_term(env);
         self.phase == Phase::Leading && self.dead.visit(self.ballot, self.has_checkpoint(env), env)
     }
 
-    /// Has the other owners drop those of these stale keys that the last checkpoint lacks. Returns the rest, which must
-    /// be written again.
+    /// Handles keys of which an owner has a stale copy. If the last checkpoint lacks a key, the other owners are told
+    /// to drop it. Returns the other keys, which must be written again.
     pub fn forget_absent(&mut self, stale: &[Key], env: &mut Env) -> Vec<Key> {
         self.check_term(env);
         let shard = self.place.shard();
@@ -443,7 +444,8 @@ impl Lead {
         // An election does not wait for the slowest owner, which may be the requester. So requests for a checkpoint are
         // kept for the next comparison.
         let requesters = if is_election { Vec::new() } else { std::mem::take(&mut self.requesters) };
-        // Anti-entropy makes the copies equal. A new owner is left to its transfer until it asks for a checkpoint.
+        // Have anti-entropy repair the owners whose copies differ. Skip a new owner that is still being sent the shard,
+        // unless it has asked for a checkpoint.
         let is_streamed =
             |node: NodeId| requesters.contains(&node) || !env.base.view.is_arriving(shard, node);
         let differing = decision.differing.iter().filter(|&&node| is_streamed(node));
@@ -462,11 +464,12 @@ impl Lead {
         }
     }
 
-    /// Begins another election, with a term from the clock. The owners may have forgotten later terms than this one.
-    /// A former owner that has kept one would outrank all new writes when the shard moves back to it.
+    /// Begins another election, with a term that is derived from the clock. Owners that have lost data may have
+    /// forgotten terms above the present one. A former owner may still have writes of such a term, which would outrank
+    /// all new writes if the shard moved back to it.
     fn skip_lost_terms(&mut self, rounds: &mut Rounds, env: &mut Env) {
-        // This needs the cluster's time. A single clock that is far ahead would make a term that the next skip does not
-        // reach.
+        // Use the cluster's time, not this node's clock. A clock that is far ahead would make a term so high that the
+        // next term derived from the clock would not exceed it.
         let Some(time) = env.cluster_time() else { return self.resign(env) };
         let promised = env.replica.engine.votes(self.place.shard()).promised;
         self.rival = self.rival.max(promised).max(Term::at(time.latest));
@@ -475,7 +478,8 @@ impl Lead {
         self.stand(rounds, env);
     }
 
-    /// Proposes a checkpoint. It takes the ballot of its comparison, so that it outranks no frame proposed since.
+    /// Proposes a checkpoint, after the owners have compared their copies. It reuses the ballot of that comparison, so
+    /// that it does not outrank any write that was proposed since.
     fn checkpoint(&mut self, mut dead: Vec<Key>, compared: &Decision, rounds: &mut Rounds, env: &mut Env) {
         let (shard, found, mut reaped) = (self.place.shard(), dead.len(), compared.reports.reaped);
         // A key may have been written since the sweep found it.

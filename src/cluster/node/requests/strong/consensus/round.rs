@@ -15,10 +15,12 @@ use super::own_frames::OwnFrames;
 use super::prompt::PromptOwners;
 use crate::env::Env;
 use crate::io::{Lane, Output};
-use crate::limits::{BATCH_BYTES_MAX, FORWARD_LOOK_MS, FRAME_NEWS_MS, FRAME_OVERDUE_MS, PROPOSE_AGAIN_MS};
+use crate::limits::{
+    BATCH_BYTES_MAX, FORWARD_LOOK_MS, FRAME_BYTES_PER_MS, FRAME_NEWS_MS, FRAME_OVERDUE_MS, PROPOSE_AGAIN_MS,
+};
 use crate::pending::{Event, Owner, RowId, Wait};
 use crate::requests::trace::Trace;
-use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
+use gtstore_protocol::limits::{BATCH_REQUESTS_MAX, LARGE_IN_FLIGHT_BYTES_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::quorum::{Majority, Owners};
 use gtstore_protocol::ring::Durability;
@@ -85,6 +87,8 @@ struct Round {
     look_at: Instant,
     /// Whether `again_at` has passed once. A comparison then no longer waits for all owners.
     is_overdue: bool,
+    /// Whether the round is so large that its duration says nothing about other rounds.
+    is_long: bool,
     trace: Trace,
 }
 
@@ -199,7 +203,7 @@ impl Rounds {
                 && (decision.is_carried() || turnout.has_timed_out);
             self.decided.push_back(decision);
         }
-        if is_timed {
+        if is_timed && !round.is_long {
             env.traffic.latencies.rounds.note(round.started, env.base.now.mono);
             self.prompt.note(round.majority.nodes(round.voted), round.started, env.now());
         }
@@ -238,11 +242,16 @@ impl Draft {
 
 impl Round {
     fn start(id: RowId, draft: Draft, prompt: &PromptOwners, env: &mut Env) -> Self {
-        let Draft { class: Class { keyspace, confirms, .. }, majority, proposals, counts, .. } = draft;
+        let Draft { class: Class { keyspace, confirms, .. }, majority, proposals, counts, bytes, .. } = draft;
+        let is_long = bytes > LARGE_IN_FLIGHT_BYTES_MAX;
+        if let Some(led) = proposals.iter().filter(|_| is_long).find_map(|it| it.shards.first()) {
+            env.announce_busy((keyspace, led.sector));
+        }
         let (now, own) = (env.now(), majority.select(|node| node == env.me()));
         let is_traced = counts.iter().any(Count::is_traced);
         let (least_ms, most_ms) = PROPOSE_AGAIN_MS;
-        let patience_ms = (env.traffic.latencies.rounds.ms(now) * 3 / 2).clamp(least_ms, most_ms);
+        let patience_ms = (env.traffic.latencies.rounds.ms(now) * 3 / 2).clamp(least_ms, most_ms)
+            + if is_long { (bytes / FRAME_BYTES_PER_MS) as u64 } else { 0 };
         let (first, again_at) = match confirms {
             true => (
                 majority.fewest(own, majority.select(|node| env.trusts(node))),
@@ -264,6 +273,7 @@ impl Round {
             again_at,
             look_at: now.after_ms(FORWARD_LOOK_MS),
             is_overdue: false,
+            is_long,
             trace: Trace::new(env.me(), now, is_traced),
         };
         if confirms && env.is_planted(Mutant::ReadWithoutConfirm) {
@@ -272,7 +282,8 @@ impl Round {
             round.counts.iter_mut().for_each(|count| count.add(round.voted, &agreed.into()));
         }
         let durability = env.base.view.durability(keyspace);
-        // Syncs vary so much that the fastest owners differ from round to round.
+        // With `sync`, send to all owners at once. Sync times vary so much that the fastest owners differ from round to
+        // round.
         let may_spare = durability != Durability::Sync && round.only_writes();
         let spare = if may_spare { prompt.spare(&round.majority, lost, now) } else { 0 };
         round.ask(id, first & round.awaited(), spare, env);

@@ -14,7 +14,7 @@ use super::lead::{Leads, Standing, Unsettled};
 use super::round::Rounds;
 use crate::env::Env;
 use crate::io::Lane;
-use crate::limits::{FETCH_MS, SETTLED_BYTES_AT_ONCE, SETTLED_PROPOSALS_AT_ONCE};
+use crate::limits::{FETCH_MS, FRAME_FETCH_DOUBLINGS_MAX, SETTLED_BYTES_AT_ONCE, SETTLED_PROPOSALS_AT_ONCE};
 use crate::pending::{Event, Owner, RowId, Wait};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Ballot, Key, KeyspaceId, NodeId, SectorId, Term};
@@ -30,6 +30,9 @@ pub struct Settlements {
     begun: u64,
     /// The requests for frames that are in flight.
     requests: BTreeMap<RowId, FramesRequest>,
+    /// How many of those have timed out since a settlement last succeeded. The frame of a long step may take seconds to
+    /// arrive, and nothing tells its size beforehand, so each timeout doubles the next wait.
+    timeouts: u32,
 }
 
 #[derive(Debug)]
@@ -126,7 +129,7 @@ impl Settlements {
         let mut pauses = false;
         for id in gathering.map(|settlement| settlement.id).collect::<Vec<_>>() {
             let Some(settlement) = self.all.get_mut(&id) else { continue };
-            settlement.ask(&mut self.requests, env);
+            settlement.ask(&mut self.requests, self.timeouts, env);
             let halt = if settlement.open > 0 { Halt::Awaits } else { settlement.go_on(leads, rounds, env) };
             pauses |= halt == Halt::Pauses;
             self.halt(id, halt, leads, env);
@@ -139,7 +142,10 @@ impl Settlements {
         let reply = match (event, self.requests.get(&row)) {
             (Event::Reply(_, reply), _) => Some(reply),
             (Event::Lost(peer, Lane::Foreground), Some(request)) if peer == request.owner => None,
-            (Event::Due, _) => None,
+            (Event::Due, _) => {
+                self.timeouts = FRAME_FETCH_DOUBLINGS_MAX.min(self.timeouts + 1);
+                None
+            }
             (Event::Lost(..) | Event::Loaded(_) | Event::Durable | Event::TableChanged, _) => return,
         };
         env.base.pending.end(row);
@@ -205,6 +211,9 @@ impl Settlements {
         if halt >= Halt::Settled
             && let Some(Settlement { keyspace, terms, .. }) = self.all.remove(&id)
         {
+            if halt == Halt::Settled {
+                self.timeouts = 0;
+            }
             for (sector, term) in terms {
                 leads.end_settling((keyspace, sector), term, halt == Halt::Settled, env);
             }
@@ -227,8 +236,11 @@ impl Settlement {
     }
 
     /// Asks the owners that have reported frames to send them.
-    fn ask(&mut self, requests: &mut BTreeMap<RowId, FramesRequest>, env: &mut Env) {
-        while let Some((owner, mut sectors)) = self.unasked.pop_first() {
+    fn ask(&mut self, requests: &mut BTreeMap<RowId, FramesRequest>, timeouts: u32, env: &mut Env) {
+        // This node's own frames come first, so that no other owner sends them too.
+        while let Some((owner, mut sectors)) =
+            self.unasked.remove_entry(&env.me()).or_else(|| self.unasked.pop_first())
+        {
             let (keyspace, known): (_, Vec<_>) = (self.keyspace, self.frames.keys().copied().collect());
             sectors.sort_unstable();
             sectors.dedup();
@@ -237,7 +249,11 @@ impl Settlement {
                 continue;
             }
             let (row, now) = (env.base.pending.begin(Owner::Strong), env.now());
-            let patience_ms = FETCH_MS.max(2 * env.traffic.latencies.rounds.ms(now));
+            let patience_ms = FETCH_MS.max(2 * env.traffic.latencies.rounds.ms(now)) << timeouts;
+            if timeouts > 0 {
+                // The owner's other replies wait behind a large frame.
+                env.peers.excuse(owner, now.after_ms(patience_ms));
+            }
             env.base.send(
                 owner,
                 Lane::Foreground,
@@ -313,7 +329,8 @@ impl Settlement {
                 halt = Some(Halt::Failed);
                 return true;
             }
-            // If one of a frame's shards is served already, the frame was not chosen, or a majority has merged it.
+            // If this node already serves one of a frame's shards, the frame needs no recovery: either it was not
+            // chosen, or a majority has applied it.
             let is_served = |&(sector, ballot): &(SectorId, Ballot)| {
                 leads.of((keyspace, sector), env).serving().is_some_and(|term| term >= ballot.term())
             };

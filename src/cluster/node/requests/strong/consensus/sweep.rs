@@ -233,7 +233,8 @@ pub fn is_needed(env: &Env) -> bool {
 }
 
 /// Whether this node should lead a shard: it is the designated leader, or it has the term and cannot reach that leader.
-/// Such a leader may have no majority, and requests have then given this node the term.
+/// An unreachable leader may be cut off from the majority, in which case this node has won the term to serve requests,
+/// and must keep it up.
 fn should_lead(shard: Shard, leads: &Leads, env: &Env) -> bool {
     let is_meant = |leader| leader == env.me() || (leads.is_active(shard) && !env.reaches(leader));
     !env.base.is_stopping && env.leader_of(shard).is_some_and(is_meant)

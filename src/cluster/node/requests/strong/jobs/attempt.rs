@@ -128,7 +128,7 @@ impl<'a> Attempt<'a> {
             rules,
             scope,
             patient_until: scope.started.after_ms(patience_ms),
-            room: room.max(rules.redis_bytes_max + VALUE_BYTES_MAX),
+            room: rules.step.bytes(room.max(rules.redis_bytes_max + VALUE_BYTES_MAX)),
             later: None,
             pages: PageChanges::default(),
         }
@@ -161,7 +161,7 @@ impl<'a> Attempt<'a> {
         let (keyspace, mut all) = (self.scope.keyspace(), Vec::with_capacity(keys.len()));
         let table = env.table().cloned().ok_or(Later::Never)?;
         let copies = Some(table.copies_of(keyspace)).filter(|copies| copies.now > 0).ok_or(Later::Never)?;
-        let group = env.base.view.route(self.scope.home.1, copies).group;
+        let group = env.base.view.route(self.scope.home, copies).group;
         while keys.len() > 0 {
             let placed = keys
                 .by_ref()
@@ -172,7 +172,7 @@ impl<'a> Attempt<'a> {
                 .engine
                 .prefetch(placed.iter().map(|&(asked, shard)| (asked.within(shard), Prefetch::Value)));
             for &(asked, shard) in &placed {
-                let is_here = env.base.view.route(shard.1, copies).group == group;
+                let is_here = env.base.view.route(shard, copies).group == group;
                 all.push(if is_here && !env.refuses(shard) { self.get(asked, shard, env) } else { None });
                 if self.reads.bytes >= bytes {
                     return self.check().map(|()| all);
@@ -217,6 +217,8 @@ impl<'a> Attempt<'a> {
             );
         }
         let scripts = env.base.options.runs_scripts.then(|| Rc::clone(&self.leader.scripts));
+        let keyspace = env.table().and_then(|table| table.keyspaces.get(&scope.keyspace()));
+        let write_quorum = keyspace.map_or(1, |keyspace| keyspace.settings.w);
         let fetch = |source: &mut Source<'_>, key: &Key| {
             let mut attempt = Attempt {
                 leader: source.leader,
@@ -236,7 +238,8 @@ impl<'a> Attempt<'a> {
                     reached.borrow_mut().push(Reached { key: key.clone(), shard, register, is_changed });
                     held
                 }),
-                // The commands go on with an empty key, so that one attempt finds all keys that it must wait for.
+                // Let the commands go on as if the key were absent. The attempt is discarded anyway, and this way it
+                // finds all keys that it must wait for.
                 Err(later) => {
                     source.later.get_or_insert(later);
                     Some(Held { stored: None, version: 0 })
@@ -256,6 +259,11 @@ impl<'a> Attempt<'a> {
                     Outside {
                         fetch: &|key| fetch(&mut source.0.borrow_mut(), key),
                         scripts: scripts.as_deref(),
+                        may_be_heard: &|message| {
+                            let source = source.0.borrow();
+                            source.env.base.listeners.may_hear(source.env.base.view.epoch(), message)
+                        },
+                        write_quorum,
                     },
                 )
             },
@@ -281,7 +289,7 @@ impl<'a> Attempt<'a> {
     pub fn fits<'k: 'u, 'u>(&self, used: impl Iterator<Item = &'u Used<'k>>) -> bool {
         let bytes =
             |used: &Used<'_>| used.asked.key.len() + if used.is_changed { used.register.bytes() } else { 0 };
-        used.map(bytes).sum::<usize>() + self.pages.bytes <= JOB_BYTES_MAX
+        used.map(bytes).sum::<usize>() + self.pages.bytes <= self.rules.step.bytes(JOB_BYTES_MAX)
     }
 
     /// Ends an attempt that has changed nothing. A majority must still confirm its reads.

@@ -7,7 +7,7 @@ use crate::requests::noting::About;
 use crate::requests::request::{NotBegun, ReplyTo};
 use bytes::{Bytes, BytesMut};
 use gtstore_engine::{Fetched, Loaded};
-use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::limits::{LONG_STEP_MS, VALUE_BYTES_MAX};
 use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::quorum::{Quorum, select};
@@ -59,6 +59,8 @@ pub struct Call {
     pub bytes: usize,
     /// The decoded Redis commands, if the request is a batch of them, which is sent to a reserved key.
     pub batch: Option<Box<Batch>>,
+    /// Whether the batch has been found to need a long step.
+    pub is_long: bool,
     /// Whether the call restores a page of a collection.
     pub is_for_page: bool,
     /// The answer to send if a majority accepts the proposal that the request is part of.
@@ -109,6 +111,7 @@ impl Call {
             is_delayed: false,
             bytes: request.key.len(),
             batch: None,
+            is_long: false,
             is_for_page: false,
             outcome: None,
             started: env.now(),
@@ -152,7 +155,7 @@ impl Call {
             && command.action == Action::Delete
             && !env.replica.engine.has(checked.key(request.key))
         {
-            // The delete's receipt would take memory.
+            // Even a delete of an absent key takes memory, because its result is stored for a retry.
             return Err(Rejection::OutOfMemory);
         }
         call.operation = Some(Operation { id: write.op, stamp: write.stamp, command, ttl_ms: write.ttl_ms });
@@ -168,6 +171,13 @@ impl Call {
 
     pub fn is_read(&self) -> bool {
         self.operation.as_ref().is_none_or(|operation| operation.command.is_read())
+    }
+
+    /// Has the batch run as a long step from now on, and gives it the time for that.
+    pub fn lengthen(&mut self) {
+        self.is_long = true;
+        self.last_start = self.last_start.after_ms(LONG_STEP_MS / 2);
+        self.checked.deadline = self.checked.deadline.after_ms(LONG_STEP_MS);
     }
 
     /// Whether the call would have the same effect on a blank register as on the key's own, which then need not be
@@ -299,7 +309,8 @@ impl Call {
         !self.is_read() && self.checked.is_half_spent(self.started, now)
     }
 
-    /// Refuses the call because its time is over. The reason is one that does not send a forwarder to another owner.
+    /// Refuses the call because its time is over. The reason for the refusal is chosen so that a forwarder does not try
+    /// another owner.
     pub fn expire(&self, key: &[u8], env: &mut Env) {
         let reason = match (self.behind, self.to) {
             (Behind::Lock, _) => Rejection::Contended,

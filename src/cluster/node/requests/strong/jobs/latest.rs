@@ -2,13 +2,14 @@
 
 use super::call::Arena;
 use crate::env::Env;
-use crate::limits::{JOB_LOADS_MAX, PROPOSED_COPIES};
+use crate::limits::{JOB_LOADS_LATER_MAX, JOB_LOADS_MAX, JOB_READ_BYTES_MAX, PROPOSED_COPIES};
 use crate::pool::Share;
 use gtstore_engine::{Fetched, HashedKey, Loaded, Outline, Wanted};
 use gtstore_protocol::ring::{KeyspaceLimits, Level};
 use gtstore_protocol::types::{Stamp, Term, WallMs};
 use gtstore_values::events::Event;
 use gtstore_values::register::{ClusterTime, LeaderClock, Register, Rules, is_pinned, last_change};
+use gtstore_values::step::StepLimits;
 
 /// Registers up to this size are copied out of the cache. Longer ones share the cache's buffer.
 const COPIED_BYTES_MAX: usize = 1024;
@@ -67,6 +68,7 @@ pub fn rules(env: &Env) -> Rules {
         value_bytes_max: env.table().map_or(0, |table| table.profile.value_bytes_max()),
         redis_bytes_max: env.table().map_or(0, |it| KeyspaceLimits::DEFAULT.string_bytes_max(it.profile)),
         is_full: false,
+        step: StepLimits::short(env.base.view.level()),
         has_reply_registers: env.table().is_some_and(|table| table.level >= Level::ELEVEN),
         planted: env.base.options.planted,
     }
@@ -84,8 +86,9 @@ pub struct Reader<'a> {
 impl Reader<'_> {
     /// Reads the register of a key whose shard this node leads in `term`.
     ///
-    /// An overwrite does not need a register whose receipts have run out. It gets a blank one instead, if `is_enough`
-    /// holds for that and no keyspace notification depends on the old value.
+    /// A write that replaces the value need not read the old register, once the results that it keeps for retries
+    /// (receipts) have expired. It gets a blank register instead, if `is_enough` accepts that and no keyspace
+    /// notification depends on the old value.
     #[inline]
     pub fn read(
         self,
@@ -99,7 +102,8 @@ impl Reader<'_> {
         let outline = replica.engine.find(key).outline;
         let own = replica.accepted(key.shard, outline.as_ref());
         if own.ballot.term() != term {
-            // The takeover reads the register for this job, and proposes it.
+            // The key must first be recovered from a majority. That reads the register and proposes it again, so charge
+            // its bytes to this job.
             let siblings = outline.iter().flat_map(Outline::siblings);
             let length: usize = siblings.map(|sibling| sibling.content.kind.value_bytes()).sum();
             *room = room.checked_sub(length).ok_or(Miss::TooLarge)?;
@@ -112,7 +116,7 @@ impl Reader<'_> {
             return Ok(Register::absent(replica.engine.votes(key.shard).reaped));
         };
         let (stamp, changed) = (sibling.stamp, last_change(sibling.stamp));
-        // A register whose record was lost has no stamp.
+        // A register whose log record was lost has the stamp 0. Its age is unknown, so it is never replaced unread.
         if stamp != Stamp(0) && !is_pinned(stamp) && changed <= rules.time.receipts_end() {
             let blank = Register::absent(changed);
             let is_noticed = classes.compares()
@@ -129,7 +133,9 @@ impl Reader<'_> {
         {
             return Register::unseal(arena.of(bytes), stamp, sibling.expiry).map_err(|_| Miss::Unreadable);
         }
-        if reads.wanted.len() >= JOB_LOADS_MAX {
+        // A page on the disk counts toward no limit of its command yet, and may be a large element.
+        let is_over = !reads.wanted.is_empty() && reads.bytes + length > rules.step.bytes(JOB_READ_BYTES_MAX);
+        if is_over || reads.wanted.len() >= reads.loaded.len().clamp(JOB_LOADS_MAX, JOB_LOADS_LATER_MAX) {
             return Err(Miss::OnDisk);
         }
         reads.count(length)?;

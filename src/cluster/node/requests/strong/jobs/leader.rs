@@ -10,6 +10,7 @@ use crate::requests::strong::consensus::fetch::Takeovers;
 use crate::requests::strong::consensus::lead::{Leads, Standing};
 use crate::requests::strong::consensus::round::Rounds;
 use crate::requests::strong::redis::claims::Claims;
+use crate::requests::strong::redis::long::LongSteps;
 use crate::requests::strong::redis::mirrors::{MirrorDrafts, MirrorJournal};
 use crate::requests::strong::redis::waiters::Waiters;
 use gtstore_protocol::types::{KeyspaceId, SectorId, Shard, Term};
@@ -31,6 +32,7 @@ pub struct Leader {
     pub waiters: Waiters,
     pub arena: Arena,
     pub claims: Claims,
+    pub long_steps: LongSteps,
     pub journal: MirrorJournal,
     pub mirror_drafts: MirrorDrafts,
     /// The Lua interpreter. It is shared, because a script uses it while the leader fetches keys for that script.
@@ -83,7 +85,8 @@ impl Leader {
         }
     }
 
-    /// The sectors with their ballots, if this node's own vote confirms their terms. The forwarder adds the other vote.
+    /// For a read whose forwarder adds the second vote: checks by this node's vote alone that it still leads these
+    /// sectors. Returns them with their ballots if so.
     pub fn confirm_alone(
         &mut self,
         keyspace: KeyspaceId,

@@ -36,21 +36,23 @@ struct Waiter {
 }
 
 impl Pacing {
-    /// Sets how much a job may read in its next attempt. Returns false if it must wait for the next reading instead.
+    /// Sets how many bytes a job may read in its next attempt. Returns false if replies have used up their memory, so
+    /// that the job must wait until the node next measures its memory use.
     #[inline]
     pub fn begin(&self, job: &mut Job, env: &Env) -> bool {
         let own = job.reads.share_bytes();
         let has_room = self.pool.taken() - own < env.base.pool_bytes_max && (own > 0 || self.line.is_empty());
-        // Jobs with a share may be waiting for the end of a transaction.
+        // A step that ends a transaction is never limited, because the jobs that fill the pool may be waiting for it.
         let is_unbounded = has_room || (matches!(job.work, Work::Step(_)) && !job.serves_client());
         job.reads.bytes = 0;
         job.reads.bytes_max =
             if is_unbounded { usize::MAX } else { (own / copies(job)).max(POOL_BYTES_FREE) };
-        // What the disk has delivered takes memory until its job has run, so that job never waits here.
+        // A job that has values from the disk never waits here, because they take memory until it has run.
         env.base.reply_room > 0 || !job.reads.loaded.is_empty() || !job.serves_client()
     }
 
-    /// Counts the reply of a job that has run to its end, and what it holds until it is answered.
+    /// Charges the reply of a job that has finished running to `reply_room`. Resizes the job's share of the pool to
+    /// what it holds until it is answered.
     #[inline]
     pub fn note_ran(&self, job: &mut Job, env: &mut Env) {
         let reply_bytes = match &job.work {
@@ -72,12 +74,14 @@ impl Pacing {
         }
     }
 
-    /// Counts what a job holds while it waits. Returns false if it was refused a value, and is now in the line instead.
+    /// Charges what a job holds while it waits to the memory pool. Returns false if the job has asked for more than it
+    /// may read, and is now queued for a share of the pool instead.
     pub fn may_wait(&mut self, job: &mut Job, later: &Later, env: &Env) -> bool {
         let (own, asked, copies) = (job.reads.share_bytes(), job.reads.bytes, copies(job));
         match later {
             Later::Disk if asked > job.reads.bytes_max => {
-                // A job that has lost its share gets the whole pool next, so that it cannot lose it over and over.
+                // A job whose share was too small gets the whole pool next, so that it is not sent back to the queue
+                // over and over.
                 let bytes = (asked * copies).max(if own > 0 { env.base.pool_bytes_max } else { 0 });
                 self.line.insert(job.id.arrival, Waiter { job: job.id, bytes });
                 job.reads.release();
@@ -125,7 +129,7 @@ impl Pacing {
     }
 }
 
-/// How many times the values of a job count.
+/// How many times a job's values count against the memory pool. A write's values are copied several times.
 fn copies(job: &Job) -> usize {
     if job.is_read() { 1 } else { PROPOSED_COPIES }
 }

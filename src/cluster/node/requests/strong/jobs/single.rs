@@ -60,7 +60,8 @@ impl Leader {
         let lock_wait = cell.and_then(|id| self.cells[id].lock_wait.as_deref());
         let holder = lock_wait.map_or(Holder::Unknown, |wait| wait.holder(&register, job.id.arrival, rules));
         let was_locked = register.lock().is_some();
-        // Keyspace notifications are collected along with the pages.
+        // Writes also take the path for pages while keyspace notifications are on, because only that path collects
+        // them.
         let uses_pages = job.work.may_use_pages(&register) || (env.base.classes.is_on() && !job.is_read());
         let (Progress { has_run, is_changed }, pages) = if uses_pages {
             self.run_with_pages(job, &mut register, basis, holder, rules, env)?
@@ -98,8 +99,8 @@ impl Leader {
     fn basis_of(&self, job: &Job, cell: Option<CellId>, env: &Env) -> Result<Basis, Later> {
         let Some(cell) = cell else { return Ok(Basis::Engine) };
         // A read need not wait for an undecided multi-key proposal, because nobody has been answered from that yet. A
-        // mirror's read does wait: it would move past the proposal's pages in the journal of changes, but get their old
-        // content.
+        // mirror's read does wait: it would get the old content of the proposal's pages, and the mirror would then
+        // count those changes as copied.
         let passes_frames =
             || job.is_read() && (!job.work.is_mirrored() || env.is_planted(Mutant::ReadBesideFrame));
         match &self.cells[cell].state {

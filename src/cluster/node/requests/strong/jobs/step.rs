@@ -52,8 +52,8 @@ pub struct Inquiry {
     pub aborts: bool,
     /// The stamp of the lock in question.
     stamp: Stamp,
-    /// The answer holds only for jobs up to this arrival number. The run may have committed before a later job's
-    /// request was sent.
+    /// The answer holds only for jobs up to this arrival number, which were there before the question. A later job may
+    /// have been sent after the transaction committed, and must not go by an older answer.
     arrivals: u64,
 }
 

@@ -76,7 +76,8 @@ impl Strong {
             (self.cautions.has_large, waits) =
                 (bytes > VALUE_BYTES_MAX, waits || bytes > LARGE_IN_FLIGHT_BYTES_MAX);
         }
-        // Redis commands are refused one by one, and a retry may need only its receipt.
+        // Two kinds of write pass here although the keyspace is full: a Redis batch, whose commands are refused one by
+        // one, and a retry, which may only need its stored result.
         let adds_value = |action: &Action| action.adds_value() && !matches!(action, Action::Redis { .. });
         if level == Level::Full && job.has_action(adds_value) && !job.work.may_be_applied() {
             self.jobs.remove(id)?.refuse(Rejection::KeyspaceFull, &mut self.stepped, env);

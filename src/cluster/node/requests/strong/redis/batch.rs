@@ -1,6 +1,7 @@
 //! Runs a batch of Redis commands ([`values::runs`](gtstore_values::runs)) on its keys. The batch is sent to a reserved
 //! key, its address. Its receipt is written to that key's register, in the same frame as its changes.
 
+use super::long::long_limits;
 use crate::env::Env;
 use crate::limits::PROPOSED_COPIES;
 use crate::requests::strong::jobs::attempt::{Asked, Attempt, Reached, Scope};
@@ -13,7 +14,7 @@ use std::iter;
 
 impl Leader {
     pub fn run_batch(&mut self, job: &mut Job, rules: &Rules, env: &mut Env) -> RunResult {
-        let scope @ Scope { writes, .. } = Scope::of(job);
+        let (id, scope @ Scope { writes, .. }) = (job.id, Scope::of(job));
         let JobParts { key: address, work: Work::Call(call), reads, .. } = job.split() else {
             return Err(Later::Never);
         };
@@ -21,6 +22,11 @@ impl Leader {
             let keyspace = scope.keyspace();
             batch.has_reply_register = rules.has_reply_registers;
             batch.line_up(|key, awaited, waiter| self.waiters.ahead_of(keyspace, awaited, key, waiter, env));
+        }
+        let long = call.is_long.then(|| long_limits(env)).flatten();
+        let rules = &Rules { step: long.unwrap_or(rules.step), ..*rules };
+        if long.is_some() {
+            self.long_steps.take_turn(id, scope.home, env)?;
         }
         let (Some(batch), Some(operation)) = (&call.batch, &call.operation) else { return Err(Later::Never) };
         let mut attempt = Attempt::new(self, scope, reads, rules, env);
@@ -40,7 +46,8 @@ impl Leader {
             return Err(wait_for_time());
         }
         let mut reached = Vec::new();
-        // A batch loads no more than it may answer and the pool holds. The other commands are sent again.
+        // Load no more bytes than fit into one reply and into the memory pool. Commands whose keys are left out do not
+        // run now, and are sent again.
         let bytes = REDIS_RUNS_BYTES.min(env.base.pool_bytes_max / if writes { PROPOSED_COPIES } else { 1 });
         let mut keys = attempt.get_until(batch.keys().iter().map(asked), bytes, env)?;
         if keys.len() < batch.keys().len() {
@@ -63,13 +70,18 @@ impl Leader {
                 used.is_changed = true;
             }
         }
-        if !attempt.fits(keys.iter().flatten()) {
+        let fits = attempt.fits(keys.iter().flatten());
+        if (ran.needs_long_step || !fits) && !call.is_long && long_limits(env).is_some() {
+            call.lengthen();
+            return Err(Later::Pause);
+        }
+        if !fits {
             keys.clear();
             attempt.pages = Default::default();
             ran.replies = batch.run(vec![None; batch.keys().len()], setting, None).replies;
         }
         for used in keys.iter().flatten() {
-            env.traffic.heat.count(env.base.now.mono, used.shard.1);
+            env.count_load(used.shard);
             env.note_use(used.shard, used.key());
         }
         let needs = match own {

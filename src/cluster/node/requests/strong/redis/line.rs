@@ -119,8 +119,8 @@ impl Line {
         }
     }
 
-    /// Wakes all waiters that have seen the key under another ballot. A new waiter is not woken, because it reads the
-    /// key after it has entered the line.
+    /// Wakes all blocked commands that last saw the key under another ballot, that is, before its latest write. A new
+    /// one is not woken, because it reads the key after it has entered the queue.
     pub fn wake_all(&mut self, ballot: Ballot, mut wake: impl FnMut(Origin, u64)) {
         for (&Place { id, .. }, waiter) in &mut self.waiters {
             if waiter.woken_for.replace(ballot).is_some_and(|woken_for| woken_for != ballot) {
@@ -153,7 +153,7 @@ mod tests {
     const NOW: Instant = Instant(100);
     const LAPSE: Instant = Instant(200);
 
-    /// Waiter 0 has waited longest. Each is on the node at its position.
+    /// A queue in which waiter `i` is on node `nodes[i]`. Waiter 0 has waited longest.
     fn line(nodes: &[u32]) -> Line {
         let mut line = Line::default();
         for (id, &node) in nodes.iter().enumerate().rev() {

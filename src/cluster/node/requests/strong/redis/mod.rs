@@ -3,6 +3,7 @@
 //! | file | owns |
 //! |---|---|
 //! | [`batch`] | running a batch of Redis commands as one job |
+//! | [`long`] | the batches that need a long step |
 //! | [`replies`] | keeping long replies for a retry |
 //! | [`paging`] | the pages of large collections, as a job reads and changes them |
 //! | [`orphans`] | finding the pages whose collection is gone |
@@ -14,6 +15,7 @@
 pub(super) mod batch;
 pub(super) mod claims;
 mod line;
+pub(super) mod long;
 pub(super) mod mirrors;
 pub(super) mod orphans;
 pub(super) mod paging;

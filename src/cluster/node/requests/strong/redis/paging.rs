@@ -18,6 +18,7 @@ use gtstore_values::events::{Event, Journal};
 use gtstore_values::mirror::Memory;
 use gtstore_values::pages::{Page, PageCache, Pages};
 use gtstore_values::register::{Register, Rules};
+use gtstore_values::step::StepLimits;
 use std::cell::RefCell;
 use twox_hash::XxHash3_64;
 
@@ -240,6 +241,10 @@ impl Pages for SharedSource<'_> {
 
     fn page_bytes(&self) -> usize {
         self.0.borrow().env.base.options.page_bytes
+    }
+
+    fn limits(&self) -> StepLimits {
+        self.0.borrow().rules.step
     }
 
     fn memory(&self) -> Option<&dyn Memory> {

@@ -218,3 +218,16 @@ fn review(
     let until = env.now().after_ms(WAITER_TURN_MS + 2 * env.traffic.latencies.rounds.ms(env.now()));
     line.give_turns(ballot, elements, until, |node| env.reaches(node), wake);
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_count_of_waiters_breaks_an_invariant() {
+        let mut waiters = Waiters::default();
+        assert_eq!(waiters.check_invariants(), Ok(()));
+        waiters.count = 1;
+        assert_eq!(waiters.check_invariants().unwrap_err(), "1 waiters are counted, but the lines have 0");
+    }
+}

@@ -3,6 +3,7 @@
 //! The counts and lengths in them are not trusted. Each entry takes at least one byte, so reading always ends.
 
 use super::damaged;
+use bytes::Bytes;
 use std::io;
 
 /// The byte that ends every packed encoding except an intset.
@@ -37,7 +38,7 @@ impl<'a> Entries<'a> {
     }
 
     /// The next entry; `None` after the last.
-    pub(super) fn next_entry(&mut self) -> io::Result<Option<Vec<u8>>> {
+    pub(super) fn next_entry(&mut self) -> io::Result<Option<Bytes>> {
         if self.rest.is_empty() {
             return if self.count.is_none_or(|count| count == self.taken) {
                 Ok(None)
@@ -53,6 +54,11 @@ impl<'a> Entries<'a> {
         };
         self.taken += 1;
         entry.map(Some).ok_or_else(damaged)
+    }
+
+    /// The next entry, which must exist.
+    pub(super) fn word(&mut self) -> io::Result<Bytes> {
+        self.next_entry()?.ok_or_else(damaged)
     }
 
     fn read_header(&mut self) -> Option<()> {
@@ -77,7 +83,7 @@ impl<'a> Entries<'a> {
         Some(())
     }
 
-    fn of_listpack(&mut self) -> Option<Vec<u8>> {
+    fn of_listpack(&mut self) -> Option<Bytes> {
         let before = self.rest.len();
         let entry = match self.byte()? {
             first @ ..0x80 => Some(digits(first.into())),
@@ -99,7 +105,7 @@ impl<'a> Entries<'a> {
         self.take(width + usize::from(self.rest.first() == Some(&0))).map(|_| entry)
     }
 
-    fn of_ziplist(&mut self) -> Option<Vec<u8>> {
+    fn of_ziplist(&mut self) -> Option<Bytes> {
         // Skip the length of the previous entry.
         self.short_length()?;
         match self.byte()? {
@@ -119,7 +125,7 @@ impl<'a> Entries<'a> {
         }
     }
 
-    fn of_zipmap(&mut self) -> Option<Vec<u8>> {
+    fn of_zipmap(&mut self) -> Option<Bytes> {
         let length = self.short_length()?;
         // Every second entry is a value, which has a count of the unused bytes that follow it.
         let unused = if self.taken.is_multiple_of(2) { 0 } else { self.byte()? };
@@ -141,15 +147,15 @@ impl<'a> Entries<'a> {
     }
 
     /// A signed little-endian number of 1 to 8 bytes.
-    fn number(&mut self, width: usize) -> Option<Vec<u8>> {
+    fn number(&mut self, width: usize) -> Option<Bytes> {
         let (&highest, lower) = self.take(width)?.split_last()?;
         Some(digits(
             lower.iter().rfold(highest.cast_signed().into(), |high, &byte| high << 8 | i64::from(byte)),
         ))
     }
 
-    fn string(&mut self, length: usize) -> Option<Vec<u8>> {
-        self.take(length).map(<[u8]>::to_vec)
+    fn string(&mut self, length: usize) -> Option<Bytes> {
+        self.take(length).map(Bytes::copy_from_slice)
     }
 
     fn byte(&mut self) -> Option<u8> {
@@ -165,6 +171,6 @@ impl<'a> Entries<'a> {
     }
 }
 
-fn digits(number: i64) -> Vec<u8> {
-    number.to_string().into_bytes()
+fn digits(number: i64) -> Bytes {
+    number.to_string().into()
 }

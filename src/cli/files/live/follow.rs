@@ -1,0 +1,173 @@
+//! `--follow`: applies the source's changes in rounds, until the user ends it and the source's writers have stopped.
+
+use super::changes::{Change, Name, changes_of, is};
+use super::lag::Lag;
+use super::mover::{Mover, Stop};
+use crate::limits::{FETCHED_KEYS_MAX, SOURCE_IN_STEP_LAG, SOURCE_SAMPLE_EVERY};
+use crate::progress::Progress;
+use bytes::Bytes;
+use gtstore_protocol::text::quoted;
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+/// Where a copy is in the source's commands.
+pub(super) struct Follower<'a, 'b> {
+    mover: &'a mut Mover<'b>,
+    database: u64,
+    /// The end of the latest command that was taken.
+    offset: u64,
+    /// The streams and groups that have read in this round, without the count of entries that they have read.
+    uncounted: BTreeSet<(Name, Bytes)>,
+}
+
+impl<'a, 'b> Follower<'a, 'b> {
+    /// Goes on behind a snapshot that was asked for at `asked_at`, and whose commands end at `offset` in `database`.
+    pub(super) fn new(mover: &'a mut Mover<'b>, asked_at: Instant, offset: u64, database: u64) -> Self {
+        mover.progress.clear();
+        (mover.lag, mover.progress) =
+            (Some(Lag::new(asked_at, offset)), Progress::new("following", "changes", None));
+        Self { mover, database, offset, uncounted: BTreeSet::new() }
+    }
+
+    /// Returns when the writers can be switched.
+    pub(super) fn follow(mut self) -> Result<(), Stop> {
+        let (mut sampled_at, mut is_announced) = (None::<Instant>, false);
+        loop {
+            if sampled_at.is_none_or(|at| at.elapsed() >= SOURCE_SAMPLE_EVERY) {
+                self.sample(*sampled_at.insert(Instant::now()))?;
+            }
+            self.round()?;
+            let Mover { lag: Some(lag), link: Some(link), counts, .. } = &*self.mover else { return Ok(()) };
+            match counts.ending_since {
+                Some(since) if lag.is_complete_since(since) => return Ok(()),
+                None if !is_announced
+                    && lag.bytes() == 0
+                    && lag.time(Instant::now()) < SOURCE_IN_STEP_LAG =>
+                {
+                    self.mover
+                        .say("in step with the source. To switch: stop its writers, and then press Ctrl-C");
+                    is_announced = true;
+                }
+                Some(_) | None => {}
+            }
+            link.wait_beyond(self.offset, SOURCE_SAMPLE_EVERY);
+        }
+    }
+
+    /// Asks the source for its offset. An answer from another history says nothing about the copy.
+    fn sample(&mut self, now: Instant) -> Result<(), Stop> {
+        match (self.mover.source.position(), &self.mover.link, &mut self.mover.lag) {
+            (Ok(position), Some(link), Some(lag)) if position.history == link.received().history => {
+                lag.note_sample(now, position.offset);
+                Ok(())
+            }
+            (Ok(_), _, _) => Ok(()),
+            (Err(error), _, _) => self.mover.bear(&error),
+        }
+    }
+
+    /// Applies the commands that have arrived, as far as one round holds them.
+    fn round(&mut self) -> Result<(), Stop> {
+        let (started, mut was_written) = (Instant::now(), false);
+        while !self.mover.is_full()
+            && started.elapsed() < SOURCE_SAMPLE_EVERY
+            && let Some(link) = &mut self.mover.link
+            && let Some((offset, words)) = link.next_command()?
+        {
+            self.offset = offset;
+            // These are what a master sends when keys or fields expire.
+            let may_be_expiry = ["del", "unlink", "hdel"].iter().any(|name| is(&words[0], name));
+            let mut has_changed = false;
+            for change in changes_of(self.database, words) {
+                has_changed |= self.apply(change)?;
+            }
+            self.mover.counts.changes += u64::from(has_changed);
+            was_written |= has_changed && !may_be_expiry;
+        }
+        let read_by = Instant::now();
+        self.count_reads()?;
+        self.mover.settle()?;
+        self.mover.replica.pass(self.offset);
+        if let Mover { lag: Some(lag), link: Some(link), .. } = &mut *self.mover {
+            if was_written {
+                lag.note_write(read_by);
+            }
+            lag.note_applied(self.offset);
+            link.acknowledge(self.offset);
+        }
+        Ok(())
+    }
+
+    /// Queues a change. Returns whether it concerns the copy.
+    fn apply(&mut self, change: Change) -> Result<bool, Stop> {
+        let (mover, offset) = (&mut *self.mover, self.offset);
+        if let Change::Run(name, _) | Change::Move { source: name, .. } | Change::Fetch(name) = &change {
+            if !mover.target.takes(name.database) {
+                return Ok(false);
+            }
+            mover.claim(name.database, offset)?;
+        }
+        match change {
+            Change::Run(name, words) => {
+                self.note_reads(&name, &words);
+                self.mover.replica.run(offset, &name, words);
+            }
+            Change::Move { source, pop, target, push } => {
+                mover.replica.shift(offset, (&source, pop), (&target, push));
+            }
+            Change::Fetch(name) => mover.replica.fetch(offset, &name),
+            Change::Select(database) => {
+                self.database = database;
+                return Ok(false);
+            }
+            Change::Flush(only) => {
+                let mut databases = mover.target.claimed.clone();
+                databases.retain(|&database| only.is_none_or(|only| only == database));
+                databases.iter().try_for_each(|&database| mover.empty(database, offset))?;
+                return Ok(!databases.is_empty());
+            }
+            Change::Swap => return Err(Stop::Anew("the source has swapped two databases")),
+            Change::Foreign(words) => {
+                let (keys, mut has_changed) = (mover.ask(|source| source.keys_of(&words))?, false);
+                if keys.is_empty() {
+                    let name = quoted(&words[0]);
+                    mover.say(format_args!(
+                        "gtstore: the source's command {name} names no key, and is left out"
+                    ));
+                }
+                for key in keys {
+                    has_changed |= self.apply(Change::Fetch(Name { database: self.database, key }))?;
+                }
+                return Ok(has_changed);
+            }
+        }
+        Ok(true)
+    }
+
+    /// An XREADGROUP arrives as XCLAIMs. Only later releases follow them with the group's count, in an XGROUP SETID.
+    fn note_reads(&mut self, name: &Name, words: &[Bytes]) {
+        match words {
+            [command, _, group, _, _, id, .., last] if is(command, "xclaim") && id == last => {
+                self.uncounted.insert((name.clone(), group.clone()));
+            }
+            [command, word, _, group, ..] if is(command, "xgroup") && is(word, "setid") => {
+                self.uncounted.remove(&(name.clone(), group.clone()));
+            }
+            _ => {}
+        }
+    }
+
+    /// Queues how many entries the groups have read, where the commands have not said so. The source may be further
+    /// on. Then the commands that are still to come cause another look.
+    fn count_reads(&mut self) -> Result<(), Stop> {
+        let uncounted = std::mem::take(&mut self.uncounted);
+        let mut streams = Vec::from_iter(uncounted.iter().map(|(name, _)| name));
+        streams.dedup();
+        for names in streams.chunks(FETCHED_KEYS_MAX) {
+            for (name, commands) in names.iter().zip(self.mover.ask(|source| source.group_counts(names))?) {
+                commands.into_iter().for_each(|words| self.mover.replica.run(self.offset, name, words));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,321 @@
+//! Carries out what the [`Replica`] decides: writes its batches, fetches its doubtful keys, and waits out trouble.
+
+use super::changes::Name;
+use super::lag::Lag;
+use super::link::{End, Link, Received};
+use super::replica::Replica;
+use super::source::Source;
+use super::target::Target;
+use super::values;
+use crate::exit::{Exit, Failure, exit_of};
+use crate::files::FAILURES_TOLD;
+use crate::interrupt;
+use crate::limits::{FETCHED_KEYS_MAX, IMPORT_IN_FLIGHT, SOURCE_RETRY_AFTER, SOURCE_SILENCE_MAX};
+use crate::progress::Progress;
+use gtstore_client::store::IN_FLIGHT_BYTES;
+use gtstore_net::clock;
+use gtstore_protocol::limits::cli::INTERRUPT_POLL;
+use gtstore_protocol::text::quoted;
+use gtstore_server::console::say;
+use gtstore_values::rdb::snapshot::{Item, Snapshot};
+use std::fmt::Display;
+use std::io::{self, BufReader, ErrorKind, Seek};
+use std::time::{Duration, Instant};
+
+/// One copy of a source, from one snapshot on.
+pub(super) struct Mover<'a> {
+    pub(super) source: &'a mut Source,
+    pub(super) target: &'a mut Target,
+    pub(super) counts: &'a mut Counts,
+    /// The commands behind the snapshot; `None` unless the source is followed.
+    pub(super) link: Option<Link>,
+    pub(super) replica: Replica,
+    /// How far the copy is behind; `None` until the snapshot is stored.
+    pub(super) lag: Option<Lag>,
+    pub(super) progress: Progress,
+    pub(super) is_quiet: bool,
+    /// The latest trouble that was reported.
+    pub(super) trouble: String,
+}
+
+#[derive(Default)]
+pub(super) struct Counts {
+    /// The keys of the snapshot that were stored.
+    pub(super) keys: u64,
+    /// The keys of the snapshot that had expired.
+    pub(super) expired: u64,
+    /// The commands of the source that have changed the copy.
+    pub(super) changes: u64,
+    /// How often a key was fetched.
+    pub(super) fetched: u64,
+    /// The keys that the source has and the copy lacks.
+    pub(super) failed: u64,
+    /// When Ctrl-C has asked for the end.
+    pub(super) ending_since: Option<Instant>,
+    told: u64,
+}
+
+/// Why a copy does not go on.
+pub(super) enum Stop {
+    Failed(Failure),
+    /// Only a new snapshot can bring the copy in step, for this reason.
+    Anew(&'static str),
+}
+
+impl<T: Into<Failure>> From<T> for Stop {
+    fn from(failure: T) -> Self {
+        Stop::Failed(failure.into())
+    }
+}
+
+impl Mover<'_> {
+    /// Stores a snapshot that has been checked, and has `total` keys that are to be stored.
+    pub(super) fn load(&mut self, received: &mut Received, total: u64) -> Result<(), Stop> {
+        received.file.rewind()?;
+        let (offset, mut input) = (received.position.offset, BufReader::new(&received.file));
+        let (mut snapshot, mut seen) = (Snapshot::open(&mut input)?, 0);
+        self.progress = Progress::new("importing", "keys", Some(total));
+        (self.counts.keys, self.counts.expired) = (0, 0);
+        while let Some(item) = snapshot.next_item()? {
+            let Item::Key(key) = item else { continue };
+            let Some(room) = self.target.room(key.database) else { continue };
+            let (name, mut stopped) = (Name { database: key.database, key: key.name.clone() }, None);
+            let flaw = values::copy(&key, room, &mut |take| snapshot.read_value(take), &mut |commands| {
+                commands.into_iter().for_each(|words| self.replica.load(offset, &name, words));
+                stopped = self.settle_if_full().err();
+                if stopped.is_some() { Err(ErrorKind::Other.into()) } else { Ok(()) }
+            });
+            stopped.map_or(Ok(()), Err)?;
+            match flaw? {
+                Some(why) => self.replica.reject(&name, why),
+                None if key.expiry_ms.is_some_and(|ms| ms <= clock::wall().0) => self.counts.expired += 1,
+                None => {}
+            }
+            seen += 1;
+            if !self.is_quiet && seen % 256 == 0 {
+                self.progress.show(seen, seen);
+            }
+        }
+        self.settle()?;
+        self.counts.keys = (seen - self.counts.expired).saturating_sub(self.counts.failed);
+        Ok(())
+    }
+
+    /// Makes sure that a database's keyspace is ready for the changes from `offset` on.
+    pub(super) fn claim(&mut self, database: u64, offset: u64) -> Result<(), Stop> {
+        if self.target.claimed.contains(&database) {
+            return Ok(());
+        }
+        let has_keys = loop {
+            match self.target.claim(database) {
+                // At the start the cause may be a wrong address, and repeating the import costs little.
+                Err(failure)
+                    if self.lag.is_some() && matches!(failure.exit, Exit::Unavailable | Exit::Unknown) =>
+                {
+                    self.endure(failure, SOURCE_RETRY_AFTER)?;
+                }
+                claimed => break claimed?,
+            }
+        };
+        if !self.is_quiet {
+            self.say(format_args!(
+                "database {database} goes into the keyspace {}",
+                self.target.keyspace(database)
+            ));
+        }
+        if has_keys { self.empty(database, offset) } else { Ok(()) }
+    }
+
+    /// Deletes the keys that a database had at `offset`.
+    pub(super) fn empty(&mut self, database: u64, offset: u64) -> Result<(), Stop> {
+        self.settle()?;
+        let mut names =
+            Vec::from_iter(self.replica.unfit().filter(|name| name.database == database).cloned());
+        let mut listing = None;
+        loop {
+            for name in names.drain(..) {
+                self.replica.run(offset, &name, vec!["DEL".into(), name.key.clone()]);
+            }
+            self.settle()?;
+            let page =
+                listing.take().map_or_else(|| self.target.listing(database), Ok).and_then(|mut open| {
+                    self.target.next_page(database, &mut open).inspect(|_| listing = Some(open))
+                });
+            match page {
+                Ok(Some(page)) => names = page,
+                Ok(None) => return Ok(()),
+                Err(error) if exit_of(&error) == Exit::Unavailable => {
+                    self.endure(error.into(), SOURCE_RETRY_AFTER)?;
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.replica.queued_keys() >= IMPORT_IN_FLIGHT || self.replica.queued_bytes() >= IN_FLIGHT_BYTES
+    }
+
+    /// Brings all that is queued into the cluster, and fetches keys until none is doubtful.
+    pub(super) fn settle(&mut self) -> Result<(), Stop> {
+        loop {
+            self.look_up()?;
+            let mut trouble = None;
+            while self.replica.queued_keys() > 0 {
+                let mut batches = self.replica.take_batches();
+                let wave = self.target.run(&mut batches)?;
+                batches.into_iter().zip(wave.outcomes).for_each(|(batch, it)| self.replica.report(batch, it));
+                trouble = trouble.or(wave.trouble);
+                self.look_up()?;
+            }
+            self.replica.rest();
+            self.tell_rejected();
+            if let Some(error) = trouble {
+                // A write that has failed must not overtake the value that replaces it.
+                self.endure(Failure::of("the cluster", &error), self.target.write_lifetime())?;
+            }
+            if self.replica.doubtful().next().is_none() {
+                return Ok(());
+            }
+            self.fetch()?;
+        }
+    }
+
+    /// Repeats a question to the source until it is answered.
+    pub(super) fn ask<T>(
+        &mut self,
+        mut question: impl FnMut(&mut Source) -> io::Result<T>,
+    ) -> Result<T, Stop> {
+        loop {
+            match question(self.source) {
+                Ok(answer) => return Ok(answer),
+                Err(error) => self.bear(&error)?,
+            }
+        }
+    }
+
+    /// Waits a moment after an error of the source, unless that would not help.
+    pub(super) fn bear(&mut self, error: &io::Error) -> Result<(), Stop> {
+        let failure = Failure::error(format!("the source: {error}"));
+        match error.kind() {
+            _ if interrupt::is_raised() => self.look_up(),
+            ErrorKind::PermissionDenied | ErrorKind::InvalidData => Err(failure.into()),
+            _ if self.is_end_overdue() => Err(failure.into()),
+            _ => self.endure(failure, SOURCE_RETRY_AFTER),
+        }
+    }
+
+    pub(super) fn say(&self, line: impl Display) {
+        self.progress.clear();
+        say(line);
+    }
+
+    /// Attends to Ctrl-C, to the link, and to the line of progress.
+    pub(super) fn look_up(&mut self) -> Result<(), Stop> {
+        if self.lag.is_some() && self.counts.ending_since.is_none() && interrupt::clear() {
+            self.counts.ending_since = Some(Instant::now());
+            self.say("ending as soon as the source's writers have stopped and all is copied; Ctrl-C again gives up");
+        }
+        interrupt::check()?;
+        let Some(link) = &self.link else { return Ok(()) };
+        link.take_news().iter().for_each(|line| self.say(line));
+        if let Some(lag) = self.lag.as_ref().filter(|_| !self.is_quiet) {
+            let (seconds, bytes) = (lag.time(Instant::now()).as_secs_f64(), lag.bytes());
+            self.progress
+                .say(&format_args!("lag {seconds:.1} s, {bytes} bytes; {} changes", self.counts.changes));
+        }
+        match link.end() {
+            None => Ok(()),
+            Some(End::Gap) => Err(Stop::Anew(
+                "the source no longer has the changes that were missed; a larger repl-backlog-size avoids that",
+            )),
+            Some(End::OtherHistory) => Err(other_history().into()),
+            Some(End::Failed(why)) => {
+                Err(Failure::error(format!("the source cannot be followed: {why}")).into())
+            }
+        }
+    }
+
+    /// Whether the end was asked for long ago, and the source has not confirmed the copy since.
+    fn is_end_overdue(&self) -> bool {
+        self.counts.ending_since.is_some_and(|since| since.elapsed() > SOURCE_SILENCE_MAX)
+            && self.lag.as_ref().is_none_or(|lag| lag.time(Instant::now()) > SOURCE_SILENCE_MAX)
+    }
+
+    fn settle_if_full(&mut self) -> Result<(), Stop> {
+        if self.is_full() { self.settle() } else { Ok(()) }
+    }
+
+    /// Fetches some doubtful keys, and queues their values.
+    fn fetch(&mut self) -> Result<(), Stop> {
+        if self.link.is_none() {
+            return Err(Failure::new(Exit::Unknown, "the outcome of a write is unknown").into());
+        }
+        let names = Vec::from_iter(self.replica.doubtful().take(FETCHED_KEYS_MAX).cloned());
+        let fetched = self.ask(|source| source.fetch(&names))?;
+        // The values are used only once their changes have arrived too. A failover could otherwise take those back.
+        let offset = fetched.position.offset;
+        while let Some(link) = &self.link {
+            let received = link.received();
+            if received.history != fetched.position.history {
+                return self
+                    .endure(Failure::error("the source has another replication id"), SOURCE_RETRY_AFTER);
+            }
+            if received.offset >= offset {
+                break;
+            }
+            link.wait_beyond(received.offset, INTERRUPT_POLL);
+            self.look_up()?;
+        }
+        for (name, dumped) in names.iter().zip(fetched.values) {
+            let Some(room) = self.target.room(name.database) else { continue };
+            match values::fetched(name, dumped, room) {
+                Ok(commands) => self.replica.refresh(offset, name, commands),
+                Err(why) => {
+                    self.replica.refresh(offset, name, Vec::new());
+                    self.replica.reject(name, why);
+                }
+            }
+            self.counts.fetched += 1;
+        }
+        Ok(())
+    }
+
+    /// Reports trouble that may pass, and waits. Unless the source is followed, the import fails instead.
+    fn endure(&mut self, failure: Failure, time: Duration) -> Result<(), Stop> {
+        if self.link.is_none() {
+            return Err(failure.into());
+        }
+        if self.trouble != failure.text {
+            self.say(format_args!("gtstore: {failure}; trying again"));
+            self.trouble = failure.text;
+        }
+        let since = Instant::now();
+        while since.elapsed() < time {
+            std::thread::sleep(INTERRUPT_POLL);
+            self.look_up()?;
+        }
+        Ok(())
+    }
+
+    fn tell_rejected(&mut self) {
+        self.counts.failed = self.replica.unfit().len() as u64;
+        for (Name { database, key }, why) in self.replica.take_rejected() {
+            self.counts.told += 1;
+            if self.counts.told <= FAILURES_TOLD {
+                self.say(format_args!(
+                    "gtstore: {} in database {database} not imported: {why}",
+                    quoted(&key)
+                ));
+            }
+        }
+    }
+}
+
+/// The failure for a source that is no longer the one that was copied. It may have lost its data, so the copy is kept.
+pub(super) fn other_history() -> Failure {
+    Failure::error(
+        "the source has restarted or was replaced, and cannot say what has changed. The cluster keeps what was copied; \
+         if the source has its data, repeat the import with --flush",
+    )
+}

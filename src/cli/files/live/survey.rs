@@ -1,0 +1,187 @@
+//! What is known of a source before anything is written: what it has, and what of that would not fit or work here.
+
+use super::source::Info;
+use super::values::{Room, flaw_of_key, flaw_of_part};
+use crate::files::FAILURES_TOLD;
+use crate::output::joined;
+use gtstore_protocol::text::{counted, quoted};
+use gtstore_values::call::why_left_out;
+use gtstore_values::rdb::snapshot::{Item, Snapshot};
+use gtstore_values::table;
+use std::collections::BTreeMap;
+use std::io;
+
+/// Commands of operators, replicas and monitoring. No application depends on them, so their absence is not reported.
+const OPERATING: &str = "acl bgrewriteaof bgsave commandlog config debug failover lastsave latency memory module psync \
+    replconf replicaof save shutdown slaveof slowlog sync";
+/// Modules that a server always has. If they are used, their commands and keys show it.
+const BUILT_IN: [&str; 2] = ["lua", "vectorset"];
+
+/// The contents of a snapshot.
+#[derive(Default)]
+pub(super) struct Survey {
+    pub(super) databases: BTreeMap<u64, Size>,
+    /// How many keys cannot be stored.
+    pub(super) unfit: u64,
+    /// A sentence for each of the first keys that cannot be stored.
+    pub(super) flaws: Vec<String>,
+    pub(super) libraries: u64,
+    was_taking_slots: bool,
+    /// The database of the commands that follow the snapshot, until one of them selects another.
+    pub(super) stream_database: u64,
+}
+
+#[derive(Default, Clone, Copy)]
+pub(super) struct Size {
+    pub(super) keys: u64,
+    /// Bytes of keys and values.
+    pub(super) bytes: u64,
+}
+
+impl Survey {
+    /// Reads a snapshot to its end, and so checks it. `room_of` gives `None` for a database that is left out. `tick` is
+    /// called for each key, and its error ends the reading.
+    pub(super) fn of(
+        snapshot: &mut Snapshot<'_>,
+        room_of: &dyn Fn(u64) -> Option<Room>,
+        tick: &mut dyn FnMut() -> io::Result<()>,
+    ) -> io::Result<Self> {
+        let mut survey = Self::default();
+        while let Some(item) = snapshot.next_item()? {
+            tick()?;
+            let key = match item {
+                Item::Key(key) => key,
+                Item::Fact { name, value } if name == "repl-stream-db" => {
+                    survey.stream_database = String::from_utf8_lossy(&value).parse().unwrap_or(0);
+                    continue;
+                }
+                Item::Library => {
+                    survey.libraries += 1;
+                    continue;
+                }
+                Item::SlotImport => {
+                    survey.was_taking_slots = true;
+                    continue;
+                }
+                Item::Fact { .. } => continue,
+            };
+            let Some(room) = room_of(key.database) else { continue };
+            let (mut flaw, mut bytes) = (flaw_of_key(&key), key.name.len());
+            snapshot.read_value(&mut |part| {
+                flaw = flaw.take().or_else(|| flaw_of_part(&key, &part, room));
+                bytes += part.bytes();
+                Ok(())
+            })?;
+            let size = survey.databases.entry(key.database).or_default();
+            *size = Size { keys: size.keys + 1, bytes: size.bytes + bytes as u64 };
+            survey.unfit += u64::from(flaw.is_some());
+            if let Some(flaw) = flaw.filter(|_| survey.unfit <= FAILURES_TOLD) {
+                survey.flaws.push(format!(
+                    "{} in database {} does not fit: {flaw}",
+                    quoted(&key.name),
+                    key.database
+                ));
+            }
+        }
+        Ok(survey)
+    }
+
+    pub(super) fn total(&self) -> Size {
+        let add = |sum: Size, size: &Size| Size { keys: sum.keys + size.keys, bytes: sum.bytes + size.bytes };
+        self.databases.values().fold(Size::default(), add)
+    }
+
+    /// A sentence for each thing that an application of the source may use, and that it would lack here.
+    pub(super) fn warnings(&self, info: &Info) -> Vec<String> {
+        let mut warnings = missing_commands(info);
+        let modules =
+            info.fields().filter(|field| field.0 == "module").filter_map(|field| inner(field.1, "name"));
+        let modules = joined(modules.filter(|name| !BUILT_IN.contains(name)), ", ");
+        if !modules.is_empty() {
+            warnings.push(format!("the source has loaded the modules {modules}, and GTStore has no modules"));
+        }
+        if self.libraries > 0 {
+            let count = self.libraries;
+            warnings.push(format!(
+                "the source's libraries of functions ({count}) are left out; only EVAL runs here"
+            ));
+        }
+        if let (Some(bytes), Some(policy)) = (info.field("maxmemory"), info.field("maxmemory_policy"))
+            && bytes != "0"
+            && policy != "noeviction"
+        {
+            warnings.push(format!(
+                "the source evicts keys ({policy}); after the move, bound each database: gtstore keyspace set redis-N \
+                 --max-bytes {bytes} --when-full evict"
+            ));
+        }
+        if info.field("role") == Some("slave") {
+            warnings.push("the source is a replica, and may lack its master's latest writes".to_owned());
+        }
+        if self.was_taking_slots {
+            warnings.push("the source was taking over slots, and had only some of their keys".to_owned());
+        }
+        if info.field("cluster_enabled") == Some("1") {
+            warnings
+                .push("the source is one shard of a Redis Cluster; import each of its masters".to_owned());
+        }
+        warnings
+    }
+}
+
+/// The name and the version of a server, such as "Redis 7.0.15".
+pub(super) fn product(info: &Info) -> String {
+    match info.field("valkey_version") {
+        Some(version) => format!("Valkey {version}"),
+        None => format!("Redis {}", info.field("redis_version").unwrap_or("of an unknown version")),
+    }
+}
+
+/// A sentence for each command in the source's statistics that GTStore lacks.
+fn missing_commands(info: &Info) -> Vec<String> {
+    let missing = |(field, counts): (&str, &str)| {
+        let (name, calls) = (field.strip_prefix("cmdstat_")?, inner(counts, "calls")?.parse().ok()?);
+        let (command, subcommand) =
+            name.split_once('|').map_or((name, None), |(command, word)| (command, Some(word)));
+        let has_subcommand = |spec: &table::Spec| {
+            spec.subcommands.is_empty()
+                || subcommand.is_none_or(|word| spec.subcommand(word.as_bytes()).is_some())
+        };
+        let is_harmless = calls == 0 || OPERATING.split(' ').any(|known| known == command);
+        if is_harmless || table::find(command.as_bytes()).is_some_and(has_subcommand) {
+            return None;
+        }
+        let why = why_left_out(name.as_bytes()).unwrap_or("GTStore lacks this command");
+        Some(format!(
+            "the source has run {} {}: {why}",
+            name.replace('|', " ").to_uppercase(),
+            counted(calls, "time")
+        ))
+    };
+    info.fields().filter_map(missing).collect()
+}
+
+/// The value of a name in a list such as `calls=1,usec=2`.
+fn inner<'a>(list: &'a str, name: &str) -> Option<&'a str> {
+    list.split(',').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_an_application_would_miss_is_reported() {
+        let info = Info(
+            "maxmemory:0\r\nmaxmemory_policy:allkeys-lru\r\nmodule:name=ReJSON,ver=1\r\nmodule:name=lua,ver=1\r\n\
+             cmdstat_get:calls=9,usec=1\r\ncmdstat_geoadd:calls=2,usec=1\r\ncmdstat_client|setname:calls=1\r\n\
+             cmdstat_bgsave:calls=1\r\ncmdstat_lcs:calls=0,rejected_calls=1\r\ncmdstat_function|load:calls=1\r\n"
+                .to_owned(),
+        );
+        let warnings = Survey::default().warnings(&info);
+        let wanted =
+            ["GEOADD 2 times: GTStore has no geo", "FUNCTION LOAD 1 time", "the modules ReJSON, and"];
+        assert_eq!(warnings.len(), wanted.len(), "{warnings:?}");
+        assert!(warnings.iter().zip(wanted).all(|(warning, part)| warning.contains(part)), "{warnings:?}");
+    }
+}

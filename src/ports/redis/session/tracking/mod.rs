@@ -1,0 +1,164 @@
+//! Client tracking: tells a client when a key that it may have cached has changed (`docs/design/tracking.md`).
+//!
+//! ```text
+//! all nodes --names--> Feed --> KeyTable --readers--> Client --pushes--> its session
+//!                                  ^---- the keys of a command, before it runs
+//! ```
+//!
+//! | file | owns |
+//! |---|---|
+//! | this one | which commands are tracked, when they may start, and when the pushes are written |
+//! | `tracker` | who must hear of which change, in all sessions |
+//! | `feed` | the polls for one database's changed keys, and whether they can be trusted |
+//! | `keys` | the tracked keys, their readers and their expiries |
+//! | `clients` | the invalidations that each client is owed |
+
+mod clients;
+mod feed;
+mod keys;
+mod tracker;
+
+pub(super) use tracker::Tracker;
+
+use super::commands;
+use super::multi::Multi;
+use super::state::{Context, Session, Stage};
+use crate::redis::resp::{Protocol, encode_push};
+use crate::redis::run::Database;
+use clients::ClientId;
+use feed::Status;
+use gtstore_values::call::{Access, Call};
+use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::table::{Class, Database as Whole, Flags, Own};
+
+/// The state of a session that has turned tracking on.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Tracking {
+    pub(super) id: ClientId,
+    pub(super) mode: Mode,
+    /// CLIENT CACHING has made an exception for the next command, or for the next MULTI.
+    pub(super) has_exception: bool,
+}
+
+/// Which keys a client hears of.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Mode {
+    /// The keys that it reads.
+    Default,
+    /// The keys that it reads after CLIENT CACHING YES.
+    OptIn,
+    /// The keys that it reads, except after CLIENT CACHING NO.
+    OptOut,
+    /// All keys with one of its prefixes.
+    Broadcast,
+}
+
+impl Tracking {
+    /// Whether the client may cache the reply to this command. A script counts as reading the keys that it declares.
+    fn covers(self, call: &Call) -> bool {
+        let reads = call.access() == Access::Read || call.spec.flags.has(Flags::SCRIPT);
+        matches!(call.spec.class, Class::Keys(_)) && reads && self.has_exception == (self.mode == Mode::OptIn)
+    }
+}
+
+/// Whether a command can start without [`wait`].
+#[inline]
+pub(super) fn is_ready(cx: &Context<'_>, call: &Call) -> bool {
+    awaited(cx, call).is_none_or(|database| cx.shared.tracker.has_started(&database))
+}
+
+/// Starts the feed that a command needs. Returns whether the command must wait for it.
+#[inline]
+pub(super) fn wait(cx: &mut Context<'_>, call: &Call) -> bool {
+    awaited(cx, call).is_some_and(|it| cx.shared.tracker.follow(&it, cx.now.mono) == Status::Starting)
+}
+
+/// The database whose feed a command needs.
+#[inline]
+fn awaited(cx: &Context<'_>, call: &Call) -> Option<Database> {
+    let session = &*cx.session;
+    match (session.tracking, call.spec.own()) {
+        (_, Some(Own::Client)) => {
+            commands::asks_for_broadcast(call).then(|| session.choices.database.clone())
+        }
+        (Some(Tracking { mode: Mode::Broadcast, .. }), Some(Own::Select)) => {
+            commands::database(cx.host, call.args.get(1)?).ok()
+        }
+        (tracking, _) => tracking?.covers(call).then(|| session.next_database().clone()),
+    }
+}
+
+/// Notes that a command starts. The commands of a MULTI count at its EXEC, since a key may change in between.
+#[inline]
+pub(super) fn begin(cx: &mut Context<'_>, call: &Call) {
+    let Some(tracking) = cx.session.tracking else { return };
+    let (tracker, now) = (&mut cx.shared.tracker, cx.now.mono);
+    let mut note = |database: &Database, call: &Call| {
+        match call.spec.class {
+            Class::Keys(_) if call.access() != Access::Read => {
+                call.keys().for_each(|key| tracker.invalidate(database, key));
+            }
+            Class::Database(Whole::Flush) => tracker.invalidate_all(database),
+            Class::Database(Whole::FlushAll) => tracker.invalidate_databases(),
+            Class::Keys(_) | Class::Database(_) | Class::Session(_) => {}
+        }
+        if tracking.covers(call) {
+            call.keys().for_each(|key| tracker.track(tracking.id, database, key, now));
+        }
+    };
+    match (call.spec.own(), &cx.session.multi) {
+        (Some(Own::Exec), Some(Multi::Queues(queue))) => {
+            queue.calls.iter().for_each(|it| note(&it.database, &it.call));
+        }
+        (Some(Own::Exec | Own::Discard), _) => {}
+        (Some(Own::Client | Own::Multi), _) | (_, Some(_)) => return,
+        (_, None) => note(&cx.session.choices.database, call),
+    }
+    end_exception(cx.session);
+}
+
+/// Ends what CLIENT CACHING has asked for.
+pub(super) fn end_exception(session: &mut Session) {
+    session.tracking.iter_mut().for_each(|tracking| tracking.has_exception = false);
+}
+
+/// Has a client in the mode BCAST hear of a database's changes.
+///
+/// # Errors
+/// This node cannot learn of them.
+pub(super) fn listen(cx: &mut Context<'_>, id: ClientId, database: &Database) -> Result<(), Reply> {
+    match cx.shared.tracker.listen(id, database, cx.now.mono) {
+        Status::Starting | Status::Live | Status::Absent => Ok(()),
+        Status::Eventual => Err(Reply::error(format!(
+            "ERR tracking with BCAST needs a strong keyspace, and '{}' is eventual",
+            database.keyspace()
+        ))),
+        Status::Deaf => Err(Fate::Transient.fixed_error(
+            "CLUSTERDOWN this node hears too few others to track keys; connect to another node, and see \
+             `gtstore health`",
+        )),
+    }
+}
+
+/// Writes the invalidations that are due, behind the replies that were just written if the session `has_replied`. A
+/// client that may have missed a change is closed once its commands in flight are answered.
+#[inline]
+pub(super) fn deliver(cx: &mut Context<'_>, has_replied: bool) {
+    let session = &mut *cx.session;
+    let Some(tracking) = session.tracking.filter(|_| session.stage == Stage::Open) else { return };
+    let Some(client) = cx.shared.tracker.client(tracking.id) else { return };
+    let is_idle = session.pipeline.is_empty();
+    if let Some(keys) = client.take_due(has_replied, is_idle && session.blocked.is_none()) {
+        let before = session.out.len();
+        encode_push(&[Reply::bulk("invalidate"), keys], Protocol::Three, &mut session.out);
+        session.caller.iter().for_each(|caller| caller.charge(cx.now.mono, 0, session.out.len() - before));
+        // Any other client that does not read has no command started, and so soon has no keys left to hear of.
+        if tracking.mode == Mode::Broadcast {
+            session.subscriber.note_fed(cx.now.mono);
+        }
+    }
+    if client.has_missed && is_idle {
+        session.stage = Stage::Ended;
+        cx.shared.activity.metrics.count_closed("missed", 1);
+    }
+}

@@ -1,0 +1,20 @@
+//! Invalidations name only the keys that their client may read.
+
+use super::Closed;
+use crate::redis::pubsub::next;
+use crate::redis::tracking::{EVERYTHING, invalidation, track};
+
+#[test]
+fn a_client_hears_only_of_keys_that_it_may_read_and_empties_its_cache_when_its_rights_change() {
+    let mut closed = Closed::new();
+    let reader = closed.user("ann", &["read KEYSPACE/a*"]);
+    let writer = closed.user("bob", &["write *"]);
+    let (mut reader, mut writer) = (track(closed.redis(&reader), "ON BCAST"), closed.redis(&writer));
+    assert_eq!(writer.ask("MSET b1 1 a1 1"), "OK");
+    assert_eq!(next(&mut reader), invalidation("a1"));
+
+    closed.set_rights("ann", &["read KEYSPACE/b*"]);
+    assert_eq!(next(&mut reader), EVERYTHING);
+    assert_eq!(writer.ask("MSET a2 1 b2 1"), "OK");
+    assert_eq!(next(&mut reader), invalidation("b2"));
+}
