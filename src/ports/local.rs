@@ -10,7 +10,7 @@
 use crate::limits::{REDIS_PAUSE_MS_MAX, REDIS_PAUSE_MS_MIN};
 use gtstore_protocol::client::{Answer, Call, Error, ErrorKind, Intent, Item, Outcome};
 use gtstore_protocol::clock::HybridClock;
-use gtstore_protocol::limits::{REDIS_RETRY_MS, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
+use gtstore_protocol::limits::{LONG_STEP_MS, REDIS_RETRY_MS, REQUEST_TTL_MS, REQUEST_TTL_MS_MAX};
 use gtstore_protocol::types::{ClientId, Instant, Now, OpId, Stamp, WallMs};
 use gtstore_protocol::version::{Content, Context};
 use gtstore_protocol::wire::client::{
@@ -41,8 +41,10 @@ pub(crate) enum Sent {
 /// outcome.
 #[derive(Default, Debug)]
 pub(crate) struct Attempts {
-    /// When the first attempt was due.
+    /// When the first attempt was due, plus `excused_ms`.
     pub(crate) started: Option<Instant>,
+    /// The time that has passed during long steps, and does not count.
+    excused_ms: u64,
     pub(crate) is_strong: bool,
     /// The id and the stamp of a write that has been sent.
     name: Option<(OpId, Stamp)>,
@@ -151,6 +153,18 @@ impl Attempts {
         }
     }
 
+    /// Does not count the time up to `step_end`, in which a long step may have kept the request's leader busy. A write
+    /// that may have been applied gets no more time, because the receipt that prevents a second execution expires.
+    pub(crate) fn outlast_long_step(&mut self, step_end: Instant) {
+        let Some(started) = self.started.filter(|&started| started < step_end && !self.may_be_applied) else {
+            return;
+        };
+        let ms = (step_end.micros_since(started) / 1000).min(LONG_STEP_MS - self.excused_ms);
+        self.excused_ms += ms;
+        // The next attempt gets a new stamp, since its receipt expires by that stamp.
+        (self.started, self.name) = (Some(started.after_ms(ms)), None);
+    }
+
     /// Returns when to try again after a refusal, or else why the request has failed. `creates` says that the request
     /// names a keyspace that is created at its first use.
     pub(crate) fn next(
@@ -187,4 +201,37 @@ impl Attempts {
 fn terms(item: Item) -> Terms {
     let Item { keyspace, key, quorum, strict, trace, .. } = item;
     Terms { keyspace, key, quorum, direct: false, strict, trace }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Refuses a strong write until it fails, while long steps last for `steps_ms`. Returns the whole seconds until
+    /// then, and the reason.
+    fn failure(first: Rejection, steps_ms: u64) -> (u64, Rejection) {
+        let start = Instant::default();
+        let mut attempts = Attempts { started: Some(start), is_strong: true, ..Attempts::default() };
+        let mut now = start;
+        attempts.refuse(first, None, true);
+        loop {
+            attempts.outlast_long_step(now.min(start.after_ms(steps_ms)));
+            match attempts.next(now, Rejection::Overloaded, false) {
+                Ok(until) => now = until,
+                Err(reason) => return (now.micros_since(start).div_ceil(1_000_000), reason),
+            }
+        }
+    }
+
+    #[test]
+    fn a_refused_request_waits_for_a_long_step_but_not_for_an_endless_row_of_them() {
+        assert_eq!(failure(Rejection::Overloaded, 0), (4, Rejection::Overloaded));
+        assert_eq!(failure(Rejection::Overloaded, 6000), (10, Rejection::Overloaded));
+        assert_eq!(failure(Rejection::Overloaded, 600_000), (14, Rejection::Overloaded));
+    }
+
+    #[test]
+    fn a_write_that_may_have_been_applied_is_not_repeated_beyond_its_receipt() {
+        assert_eq!(failure(Rejection::Unconfirmed, 600_000), (4, Rejection::Unconfirmed));
+    }
 }

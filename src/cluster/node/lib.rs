@@ -243,6 +243,12 @@ impl Node {
         self.env.cluster_time_at(now).map(|time| time.latest)
     }
 
+    /// The last moment, up to `now`, at which a leader had announced a long step of a Redis command.
+    #[must_use]
+    pub fn last_long_step(&self, now: Instant) -> Option<Instant> {
+        self.env.peers.long_steps_end().map(|end| end.min(now))
+    }
+
     /// The table, if the node takes clients' requests.
     ///
     /// # Errors

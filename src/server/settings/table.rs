@@ -193,7 +193,7 @@ table! {
         .usually(Usual::Word("on"));
     REDIS_STEP_BYTES = node("redis-step-bytes", Size(0, STEP_BYTES_MAX as u64),
         "the most data that one Redis command, MULTI or script reads, changes or answers. A twelfth of the node's \
-         free memory applies if that is less")
+         free memory, or a third of its free disk space, applies if that is less")
         .usually(Usual::Number(STEP_BYTES_MAX as u64));
 
     ALLOW_FAULT_INJECTION = node("allow-fault-injection", Switch,

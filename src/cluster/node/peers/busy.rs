@@ -57,6 +57,11 @@ impl Peers {
         now < self.notices.own_until
     }
 
+    /// When the latest notice has ended, or will expire.
+    pub fn long_steps_end(&self) -> Option<Instant> {
+        self.notices.by_leader.values().map(|it| it.until).max()
+    }
+
     fn busy_until(&self, node: NodeId) -> Option<Instant> {
         self.notices.by_leader.values().filter(|it| it.owners.contains(&node)).map(|it| it.until).max()
     }

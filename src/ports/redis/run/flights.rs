@@ -170,7 +170,7 @@ impl Flights {
         while let Some(Refused { at, reason }) = self.refused.pop() {
             // This node knows the keyspace. If another does not, it is behind or a flush is replacing the keyspace, so
             // a retry may succeed.
-            self.pause_or_fail(at, reason, true, local.now.mono);
+            self.pause_or_fail(at, reason, true, local);
         }
         while let Some(&(_, at)) = self.paused.first().filter(|&&(until, _)| until <= local.now.mono) {
             self.paused.pop_first();
@@ -182,7 +182,7 @@ impl Flights {
             self.flights[at].attempts.started.get_or_insert(local.now.mono);
             match self.find_keyspace(at, local.table) {
                 Ok(keyspace) => requests.extend(self.request(at, keyspace, local)),
-                Err(reason) => self.pause_or_fail(at, reason, false, local.now.mono),
+                Err(reason) => self.pause_or_fail(at, reason, false, local),
             }
         }
         unsent.append(&mut self.unsent);
@@ -312,8 +312,11 @@ impl Flights {
         Some((id, DataRequest::Put { terms, write }))
     }
 
-    fn pause_or_fail(&mut self, at: usize, reason: Rejection, is_known: bool, now: Instant) {
-        let Flight { ask, attempts, .. } = &mut self.flights[at];
+    fn pause_or_fail(&mut self, at: usize, reason: Rejection, is_known: bool, local: &Local<'_>) {
+        let (Flight { ask, attempts, .. }, now) = (&mut self.flights[at], local.now.mono);
+        if let Some(step_end) = local.node.last_long_step(now) {
+            attempts.outlast_long_step(step_end);
+        }
         let others = if let What::Command { others, .. } = &ask.what { &others[..] } else { &[] };
         let creates = others.iter().chain([&ask.database]).any(|it| matches!(it, Database::Numbered(_)));
         match attempts.next(now, reason, is_known || creates) {
