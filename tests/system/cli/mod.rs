@@ -130,6 +130,9 @@ impl Drop for Dev {
 
 fn kill(signal: &str, pid: u64) {
     let _ = Command::new("sh").args(["-c", &format!("kill -{signal} {pid}")]).status();
+    if signal == "STOP" {
+        crate::common::process::await_stop(pid);
+    }
 }
 
 /// `gtstore` in a process group of its own, as a shell starts it.

@@ -93,10 +93,13 @@ impl Process {
         self.child.id().to_string()
     }
 
-    /// Sends it a signal, by name.
+    /// Sends it a signal, by name. After STOP it waits until the process stands still.
     pub fn signal(&self, name: &str) {
         let status = Command::new("kill").args(["-s", name, &self.pid()]).status().unwrap();
         assert!(status.success());
+        if name == "STOP" {
+            await_stop(self.child.id().into());
+        }
     }
 
     /// Waits for its end.
@@ -115,6 +118,22 @@ impl Process {
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
         line.trim().trim_end_matches("kB").trim().parse().unwrap()
     }
+}
+
+/// Waits until no thread of a process runs. One thread receives STOP, and the others go on until that one has had the
+/// CPU.
+pub fn await_stop(pid: u64) {
+    let runs = |thread: std::fs::DirEntry| {
+        let status = std::fs::read_to_string(thread.path().join("status")).unwrap_or_default();
+        status
+            .lines()
+            .filter_map(|line| line.strip_prefix("State:\t"))
+            .any(|it| it.starts_with(['R', 'S', 'D']))
+    };
+    wait_until("a process stands still", || {
+        let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten();
+        (!threads.flatten().any(runs)).then_some(())
+    });
 }
 
 /// Tests that run behind `&` inherit SIGINT as ignored, and their programs would too. With a handler here, those begin
