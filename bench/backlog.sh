@@ -53,16 +53,6 @@ elections() {
     awk '/^gtstore_strong_elections_total/ { sum += $2 } END { print sum + 0 }'
 }
 
-# Returns once all jobs have run, or none has for $patience seconds.
-await_runs() {
-  local runs before=-1 since
-  while runs=$(wc -l <"$RUNS") && [ "$runs" -lt "$jobs" ]; do
-    [ "$runs" = "$before" ] || before=$runs since=$SECONDS
-    [ $((SECONDS - since)) -lt $patience ] || return 0
-    sleep 0.2
-  done
-}
-
 # drain STORE: one run. Prints its line, and sets `code` if it fails.
 drain() {
   local client=(target/applications/bin/python bench/queues.py bullmq) held began bystander workers below lost
@@ -78,11 +68,12 @@ drain() {
   "${client[@]}" work >"$dir/workers.log" 2>&1 </dev/null &
   workers=$!
   watch_last "$dir/workers.log"
-  await_runs
-  kill "$bystander" || code=1
+  await_runs "$jobs"
+  # It has ended by itself if it got an error.
+  kill "$bystander" 2>/dev/null || code=1
   mapfile -t below < <(descendants "$workers")
   stop KILL "$workers" "${below[@]}"
-  held=$(($(elections) - held)) lost=$((jobs - $(cut -d' ' -f1 "$RUNS" | sort -u | wc -l)))
+  held=$(($(elections) - held)) lost=$((jobs - $(jobs_run)))
   printf '%-8s %-8s %7d %5d %8d %6d %10d\n' "$library" "$1" "$jobs" "$lost" $((SECONDS - began)) \
     "$(tail -n 1 "$dir/wait")" "$held"
   head -n 5 "$dir/workers.log" | cut -c-200 >&2

@@ -222,6 +222,19 @@ redis_leader() {
   }' | grep .
 }
 
+# The jobs of a queue that have run. Each line of the file $RUNS has a job's number and the time of its run.
+jobs_run() { cut -d' ' -f1 "$RUNS" | sort -u | wc -l; }
+
+# await_runs COUNT: returns once as many jobs have run, or none has for $patience seconds.
+await_runs() {
+  local runs before=-1 since
+  while runs=$(wc -l <"$RUNS") && { [ "$runs" -lt "$1" ] || [ "$(jobs_run)" -lt "$1" ]; }; do
+    [ "$runs" = "$before" ] || before=$runs since=$SECONDS
+    [ $((SECONDS - since)) -lt "${patience:?}" ] || return 0
+    sleep 0.2
+  done
+}
+
 # Prints the number of nodes and of moving sectors.
 members() { "$bin/gtstore" status -o json 2>/dev/null | python3 -c 'import json,sys; s=json.load(sys.stdin); print(len(s["nodes"]), s["moving"])'; }
 

@@ -54,19 +54,6 @@ start_store() {
 }
 port_of() { sed -n 's/.*Redis protocol at .*://p' "$dir/node-$1.out"; }
 
-# The lines of $RUNS have a job's number and the time of its run.
-distinct() { cut -d' ' -f1 "$RUNS" | sort -u | wc -l; }
-
-# await_runs COUNT: returns once as many jobs have run, or none has for $patience seconds.
-await_runs() {
-  local runs before=-1 since
-  while runs=$(wc -l <"$RUNS") && { [ "$runs" -lt "$1" ] || [ "$(distinct)" -lt "$1" ]; }; do
-    [ "$runs" = "$before" ] || before=$runs since=$SECONDS
-    [ $((SECONDS - since)) -lt $patience ] || return 0
-    sleep 0.2
-  done
-}
-
 # nodes_where CONDITION: the ids of the nodes for which a Python expression about `node` holds. Fails without one.
 nodes_where() {
   "$bin/gtstore" status -o json |
@@ -104,11 +91,11 @@ work_off() {
     adding=$!
     await_runs $((jobs / 8))
     stop KILL "$leader"
-    echo "$library: killed the leader after $(distinct) jobs" >&2
+    echo "$library: killed the leader after $(jobs_run) jobs" >&2
     await_runs $((jobs / 4))
-    echo "$library: new nodes join after $(distinct) jobs" >&2
+    echo "$library: new nodes join after $(jobs_run) jobs" >&2
     replace_and_grow
-    echo "$library: the keys have moved after $(distinct) jobs" >&2
+    echo "$library: the keys have moved after $(jobs_run) jobs" >&2
     wait "$adding"
     "${client[@]}" add $((jobs * 3 / 4)) "$jobs"
   else
@@ -126,7 +113,7 @@ work_off() {
   stop KILL "$workers" "${below[@]}"
   grep -m5 -E 'Error|ERROR|error:' "$dir/workers.log" | cut -c-200 | sed "s/^/$library on $1: /" >&2 || true
 
-  lost=$((jobs - $(distinct))) doubled=$(cut -d' ' -f1 "$RUNS" | sort | uniq -d | wc -l)
+  lost=$((jobs - $(jobs_run))) doubled=$(cut -d' ' -f1 "$RUNS" | sort | uniq -d | wc -l)
   rate=$(awk 'NR == 1 { first = $2 } END { printf "%.2f", (NR > 1 ? (NR - 1) / ($2 - first) : 0) }' "$RUNS")
   stop_all
 }
