@@ -1,7 +1,7 @@
 //! Keyspaces with a bound on their bytes, as Redis clients and others see them.
 
 use super::client::{Client, Value};
-use super::refusals::health;
+use super::refusals::await_latest;
 use super::store::{clients, exec, pipeline};
 use crate::common::cluster::Cluster;
 use crate::common::secure::{gtstore, printed};
@@ -141,5 +141,5 @@ fn the_scripts_of_workers_drain_a_full_database_and_those_of_producers_are_refus
         assert_eq!(client.ask(&format!("ZREM {taken} {job:0200}")), "1");
     }
     assert_eq!(pipeline(&mut client, &["EXISTS {q}jobs", "SMOVE a b m", "RENAME b c"]), ["0", "1", "OK"]);
-    assert!(health(&cluster, "table").contains("EVAL on \"{q}jobs\" in redis-0"));
+    await_latest(&cluster, "table", "EVAL on \"{q}jobs\" in redis-0");
 }

@@ -58,6 +58,7 @@ fn databases_take_turns_among_the_nodes_and_stay_together_through_a_flush_and_a_
     let backups = cluster.path("backups").display().to_string();
     printed(command(&cluster, &format!("backup create {backups}")));
     printed(command(&cluster, &format!("backup restore {backups} -k redis-0 --as redis-2")));
+    cluster.await_table();
     assert_eq!(client.ask("FLUSHDB"), "OK");
     fill(&mut client);
     assert_eq!(client.ask("SELECT 2"), "OK");
@@ -124,6 +125,7 @@ fn a_database_moves_whole_when_its_owners_leave() {
         wait_until("the end of the move", || cluster.status_of(&cluster.manager.addr()).filter(has_left));
         cluster.nodes[at].kill();
     }
+    cluster.await_table();
     cluster.nodes[owners[2]].kill();
     let other = (0..5).find(|at| !owners.contains(at)).unwrap();
     assert_filled(&mut Client::of(&mut cluster.nodes[other]));

@@ -14,13 +14,19 @@ fn command(cluster: &Cluster, args: &[&str]) -> Output {
 }
 
 /// What `health` prints once it succeeds. Refusals must not keep it from that.
-pub fn health(cluster: &Cluster, format: &str) -> String {
+fn health(cluster: &Cluster, format: &str) -> String {
     let run = || Some(command(cluster, &["health", "-o", format])).filter(|output| output.status.success());
     printed(wait_until("a healthy cluster", run))
 }
 
-fn refusals(cluster: &Cluster) -> Vec<Value> {
-    let health: Value = serde_json::from_str(&health(cluster, "json")).unwrap();
+/// What `health` prints once it names this refusal as the latest. It compares the ages that the nodes report, so a node
+/// that answers late makes its refusals seem older.
+pub fn await_latest(cluster: &Cluster, format: &str, words: &str) -> String {
+    wait_until(words, || Some(health(cluster, format)).filter(|health| health.contains(words)))
+}
+
+fn refusals(json: &str) -> Vec<Value> {
+    let health: Value = serde_json::from_str(json).unwrap();
     health["redis_refusals"].as_array().unwrap().clone()
 }
 
@@ -30,7 +36,7 @@ fn each_refusal_by_a_limit_is_counted_and_shown_with_its_key_and_no_other_error_
     let [mut ann, mut bob] = [0, 1].map(|at| Client::of(&mut cluster.nodes[at]));
     assert!(pipeline(&mut ann, &["SET text x", "INCR text"])[1].starts_with("-ERR"));
     ann.call(&["EVAL", "return redis.error_reply('ERR too many requests')", "0"]).unwrap();
-    assert_eq!(refusals(&cluster), [] as [Value; 0]);
+    assert_eq!(refusals(&health(&cluster, "json")), [] as [Value; 0]);
 
     let long = "x".repeat(5000);
     bob.run("SETRANGE first 100000000 x");
@@ -46,7 +52,7 @@ fn each_refusal_by_a_limit_is_counted_and_shown_with_its_key_and_no_other_error_
         format!("{} {} {} {:.8}", text("limit"), it["count"], text("command"), text("key"))
     };
     assert_eq!(
-        refusals(&cluster).iter().map(shown).collect::<Vec<_>>(),
+        refusals(&await_latest(&cluster, "json", "\"third\"")).iter().map(shown).collect::<Vec<_>>(),
         [
             "key 1 MSET xxxxxxxx",
             "pubsub 1 PUBLISH -",
@@ -55,11 +61,8 @@ fn each_refusal_by_a_limit_is_counted_and_shown_with_its_key_and_no_other_error_
             "value 3 EXEC third"
         ]
     );
-    let health = health(&cluster, "table");
-    assert!(
-        health.contains("EXEC on \"third\" in redis-0") && health.contains("ERR value exceeds"),
-        "{health}"
-    );
+    let table = await_latest(&cluster, "table", "EXEC on \"third\" in redis-0");
+    assert!(table.contains("ERR value exceeds"), "{table}");
     assert!(!printed(command(&cluster, &["report", "-"])).contains("endless"));
     let metrics = http(&mut cluster.nodes[0]).get("/metrics").text();
     for (limit, count) in [("value", 2), ("script", 1), ("full", 0)] {
@@ -69,5 +72,5 @@ fn each_refusal_by_a_limit_is_counted_and_shown_with_its_key_and_no_other_error_
         );
     }
     assert_eq!([ann.ask("CONFIG RESETSTAT"), bob.ask("CONFIG RESETSTAT")], ["OK", "OK"]);
-    assert_eq!(refusals(&cluster), [] as [Value; 0]);
+    assert_eq!(refusals(&health(&cluster, "json")), [] as [Value; 0]);
 }

@@ -2,11 +2,12 @@
 
 use super::client::{Client, Value, addr_of, encode};
 use crate::common::cluster::Cluster;
-use crate::common::process::{Port, Process};
+use crate::common::process::{Port, Process, Server};
 use crate::common::secure::printed;
 use crate::common::{block_of, installed, wait_until};
 use crate::http::addr_of as http_addr_of;
 use crate::http::client::Http;
+use gtstore::client::Target;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -23,23 +24,28 @@ fn named(client: &mut Client) -> Option<String> {
     Some(format!("{}:{}", words[0].text(), words[1].text()))
 }
 
-/// Waits until these nodes name one of themselves, and returns its position.
+/// Waits until these nodes name the first of them, and returns its position. They may agree on another for a moment.
 fn agreed(cluster: &mut Cluster, nodes: &[usize]) -> usize {
     let mut clients: Vec<_> = nodes.iter().map(|&at| Client::of(&mut cluster.nodes[at])).collect();
-    wait_until("one master", || {
-        let all: Vec<_> = clients.iter_mut().map(named).collect::<Option<_>>()?;
-        let mut is_named = |at: usize| all.iter().all(|addr| *addr == addr_of(&mut cluster.nodes[at]));
-        nodes.iter().copied().find(|&at| is_named(at))
-    })
+    let first = Some(addr_of(&mut cluster.nodes[nodes[0]]));
+    wait_until("one master", || clients.iter_mut().all(|client| named(client) == first).then_some(nodes[0]))
 }
 
-/// Three nodes with a key in database 0, their master, and the two others.
+fn id_of(node: &mut Server) -> u32 {
+    node.process().said.after(": node ").split(' ').next().unwrap().parse().unwrap()
+}
+
+/// Three nodes with a key in database 0, their master, and the two others in the order in which they succeed it.
 fn serving() -> (Cluster, usize, Vec<usize>) {
     let mut cluster = Cluster::with_node_args(3, 3, &NODE_ARGS);
     assert_eq!(Client::of(&mut cluster.nodes[0]).ask("SET kept yes"), "OK");
     cluster.await_table();
-    let master = agreed(&mut cluster, &[0, 1, 2]);
-    (cluster, master, (0..3).filter(|&at| at != master).collect())
+    let table = wait_until("the manager's table", || cluster.store().table(Target::Manager).ok());
+    let ids: Vec<u32> = cluster.nodes.iter_mut().map(id_of).collect();
+    let leaders = table.sectors[0].leaders(table.keyspace("redis-0").unwrap().0, 3);
+    let order: Vec<usize> = leaders.map(|node| ids.iter().position(|&id| id == node.0).unwrap()).collect();
+    let master = agreed(&mut cluster, &order);
+    (cluster, master, order[1..].to_vec())
 }
 
 /// Subscribers at both ports of these nodes.
@@ -52,11 +58,21 @@ fn listeners(cluster: &mut Cluster, nodes: &[usize]) -> Vec<Client> {
     clients
 }
 
-/// Checks that the next message of each listener tells of this switch.
-fn all_hear(listeners: &mut [Client], old: &str, new: &str) {
-    let expected = format!("mymaster {old} {new}").replace(':', " ");
+/// Checks that the next message of each listener tells of this switch. Only if a node has stalled, and so has lost the
+/// lead for a while, may the way to the new master go through others.
+fn all_hear(cluster: &mut Cluster, listeners: &mut [Client], old: &str, new: &str) {
+    let [old, new] = [old, new].map(|addr| addr.replace(':', " "));
+    let has_stalled =
+        |node: &mut Server| node.is_started() && !node.process().logged.with("was stalled for").is_empty();
     for listener in listeners {
-        assert_eq!(listener.receive().unwrap().items()[2].text(), expected);
+        let mut heard: Vec<String> = Vec::new();
+        while !heard.last().is_some_and(|message| message.ends_with(&new)) {
+            heard.push(listener.receive().unwrap().items()[2].text());
+        }
+        if heard != [format!("mymaster {old} {new}")] {
+            let what = format!("a stall that explains {heard:?}");
+            wait_until(&what, || cluster.nodes.iter_mut().any(has_stalled).then_some(()));
+        }
     }
 }
 
@@ -68,11 +84,12 @@ fn a_death_gives_one_switch_to_a_master_that_has_the_data() {
     let next = agreed(&mut cluster, &others);
     let new = addr_of(&mut cluster.nodes[next]);
     assert_eq!(Client::connect(&new).unwrap().ask("GET kept"), "\"yes\"");
-    all_hear(&mut listeners, &old, &new);
+    all_hear(&mut cluster, &mut listeners, &old, &new);
 
     // The next message is that of the node's return, so the death has had no second one.
     cluster.start_node(master);
-    all_hear(&mut listeners, &new, &addr_of(&mut cluster.nodes[master]));
+    let back = addr_of(&mut cluster.nodes[master]);
+    all_hear(&mut cluster, &mut listeners, &new, &back);
 }
 
 #[test]
@@ -96,7 +113,7 @@ fn a_master_that_was_paused_does_not_run_what_its_clients_have_given_up() {
     let mut client = Client::of(&mut cluster.nodes[next]);
     assert_eq!([client.ask("SET kept newer"), client.ask("LPUSH jobs one")], ["OK", "1"]);
     let new = addr_of(&mut cluster.nodes[next]);
-    all_hear(&mut listeners, &old, &new);
+    all_hear(&mut cluster, &mut listeners, &old, &new);
     wait_until("a long stall", || (paused.elapsed() > Duration::from_secs(3)).then_some(()));
     cluster.nodes[master].process().signal("CONT");
     assert_eq!(patient.receive().unwrap().text(), "still here");
@@ -112,8 +129,7 @@ fn a_master_that_is_cut_off_names_nobody_and_closes_its_clients() {
     let (mut listeners, old) = (listeners(&mut cluster, &others), addr_of(&mut cluster.nodes[master]));
     let [mut writer, mut worker] = [(); 2].map(|()| Client::connect(&old).unwrap());
     worker.send(&encode(&["BRPOP", "jobs", "0"])).unwrap();
-    let id: u32 =
-        cluster.nodes[master].process().said.after(": node ").split(' ').next().unwrap().parse().unwrap();
+    let id = id_of(&mut cluster.nodes[master]);
     let rest: Vec<u32> = (1..=3).filter(|&other| other != id).collect();
     let body = format!(r#"{{"partition": [[{id}], {rest:?}]}}"#);
     let mut http = Http::to(&http_addr_of(&mut cluster.nodes[master]));
@@ -129,7 +145,8 @@ fn a_master_that_is_cut_off_names_nobody_and_closes_its_clients() {
     }
     let next = agreed(&mut cluster, &others);
     assert_eq!(Client::of(&mut cluster.nodes[next]).ask("GET kept"), "\"yes\"");
-    all_hear(&mut listeners, &old, &addr_of(&mut cluster.nodes[next]));
+    let new = addr_of(&mut cluster.nodes[next]);
+    all_hear(&mut cluster, &mut listeners, &old, &new);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Commands and scripts that read or change more than a short step allows.
 
 use super::client::{Client, Value};
-use super::refusals::health;
+use super::refusals::await_latest;
 use super::store::{clients, pipeline};
 use crate::common::Stop;
 use crate::common::cluster::Cluster;
@@ -70,7 +70,7 @@ fn a_step_over_the_setting_changes_nothing_and_shows_in_health() {
     let refusal = client.call(&["EVAL", MIGRATE, "2", "delayed", "queue"]).unwrap().to_string();
     assert!(refusal.starts_with("-ERR") && refusal.contains("step"), "{refusal}");
     assert_eq!(pipeline(&mut client, &["ZCARD delayed", "EXISTS queue"]), ["180", "0"]);
-    assert!(health(&cluster, "table").contains("EVAL on \"delayed\""));
+    await_latest(&cluster, "table", "EVAL on \"delayed\"");
 }
 
 #[test]
@@ -96,6 +96,7 @@ fn a_large_element_is_exported_imported_and_restored() {
     run(&format!("backup restore {backups} -k redis-0 --as redis-1"));
     run("keyspace create redis-2 --strong");
     run(&format!("import {json} -k redis-2"));
+    cluster.await_table();
     for database in 0..3 {
         assert_eq!(client.ask(&format!("SELECT {database}")), "OK");
         for read in

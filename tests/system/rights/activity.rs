@@ -2,6 +2,7 @@
 
 use super::{Closed, bearer};
 use crate::common::secure::{complaint, gtstore, text};
+use crate::common::wait_until;
 use crate::http::client::Http;
 use gtstore_access::admin::Change;
 
@@ -21,7 +22,7 @@ fn only_an_operator_disconnects_a_user_and_that_is_audited() {
     assert_eq!(answer.json()["closed"], 1);
     assert!(meant.receive().is_err() && other.ask("PING") == "PONG");
     let audit = || closed.cluster.ok(&["audit", "cluster", "--of", "olga"]);
-    crate::common::wait_until("the audit", || audit().contains("connections of ann").then_some(()));
+    wait_until("the audit", || audit().contains("connections of ann").then_some(()));
 }
 
 #[test]
@@ -47,7 +48,7 @@ fn looking_at_the_keys_of_requests_is_audited() {
     closed.change(Change::Audit(vec!["KEYSPACE".to_owned()]));
     closed.web().ask("GET", "/v1/activity/slow", &ann, b"");
     let audit = || closed.cluster.ok(&["audit", "keys", "--of", "ann"]);
-    crate::common::wait_until("the audit", || audit().contains("activity").then_some(()));
+    wait_until("the audit", || audit().contains("activity").then_some(()));
 }
 
 #[test]
@@ -57,14 +58,15 @@ fn health_names_the_key_of_a_refused_command_only_to_those_who_may_read_everythi
     assert!(closed.redis(&ann).ask("SETRANGE secret 100000000 x").starts_with("-ERR"));
     let (manager, tls) = (closed.cluster.manager.addr(), closed.cluster.admin());
     for (token, sees_key) in [(&ann, true), (&olga, false)] {
-        let printed =
-            gtstore(&[("GTSTORE_TOKEN", token)], &["-m", &manager, "--tls", text(&tls), "health"], "");
-        let mut reports = vec![String::from_utf8(printed.stdout).unwrap()];
+        // A report leaves out a node that takes over a second to answer.
+        let check = |ask: &dyn Fn() -> String| {
+            let report = wait_until("the refusal", || Some(ask()).filter(|it| it.contains("SETRANGE")));
+            assert_eq!(report.contains("secret"), sees_key, "{report}");
+        };
+        let args = ["-m", &manager, "--tls", text(&tls), "health"];
+        check(&|| String::from_utf8(gtstore(&[("GTSTORE_TOKEN", token)], &args, "").stdout).unwrap());
         for addr in &closed.http {
-            reports.push(Http::to(addr).ask("GET", "/v1/cluster/health", &bearer(token), b"").text());
-        }
-        for report in reports {
-            assert!(report.contains("SETRANGE") && report.contains("secret") == sees_key, "{report}");
+            check(&|| Http::to(addr).ask("GET", "/v1/cluster/health", &bearer(token), b"").text());
         }
     }
 }
