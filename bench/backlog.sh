@@ -43,7 +43,7 @@ start_store() {
   # A sector holds its first election at its first command.
   seq $((20 * sectors)) | sed 's/.*/SET warm:& x/' | redis-cli -p "$port" --pipe >/dev/null
   leader=$(redis_leader "$port" warm:1)
-  port=$(sed -n 's/.*Redis protocol at .*://p' "$dir"/node-?.out | grep -vx -m1 "$leader")
+  port=$(sed -n 's/.*Redis protocol at .*://p' "$dir"/node-?.out | grep -vx "$leader" | sed -n 1p)
 }
 
 # The elections of all nodes so far. Redis has none.

@@ -44,7 +44,7 @@ has_run() { [ "$(wc -l <"$RUNS")" -ge "$jobs" ]; }
 work_off() {
   local leader workers
   leader=$(redis_leader "${ports[0]}" bull:default:wait)
-  REDIS_URL=redis://127.0.0.1:$(printf '%s\n' "${ports[@]}" | grep -vx -m1 "$leader")/0
+  REDIS_URL=redis://127.0.0.1:$(printf '%s\n' "${ports[@]}" | grep -vx "$leader" | sed -n 1p)/0
   : >"$RUNS"
   "${bullmq[@]}" work >"$dir/workers.log" 2>&1 </dev/null &
   workers=$!

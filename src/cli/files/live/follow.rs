@@ -62,7 +62,10 @@ impl<'a, 'b> Follower<'a, 'b> {
                 Ok(())
             }
             (Ok(_), _, _) => Ok(()),
-            (Err(error), _, _) => self.mover.bear(&error),
+            (Err(error), _, lag) => {
+                lag.iter_mut().for_each(Lag::note_failed_sample);
+                self.mover.bear(&error)
+            }
         }
     }
 

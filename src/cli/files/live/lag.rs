@@ -15,6 +15,8 @@ pub(super) struct Lag {
     in_step_at: Instant,
     /// No write that the copy has seen was made after this time. Deletes do not count, since expiries never stop.
     written_by: Instant,
+    /// Whether the latest question to the source has failed.
+    is_interrupted: bool,
 }
 
 struct Sample {
@@ -26,13 +28,22 @@ struct Sample {
 impl Lag {
     /// The lag of a copy that has a snapshot, which was asked for `at` this time, and ends at `applied`.
     pub(super) fn new(at: Instant, applied: u64) -> Self {
-        Self { samples: VecDeque::new(), applied, in_step_at: at, written_by: at }
+        Self { samples: VecDeque::new(), applied, in_step_at: at, written_by: at, is_interrupted: false }
     }
 
     pub(super) fn note_sample(&mut self, at: Instant, offset: u64) {
+        if std::mem::take(&mut self.is_interrupted) {
+            self.note_write(at);
+        }
         self.samples.truncate(SAMPLES_MAX - 1);
         self.samples.push_back(Sample { at, offset });
         self.note_applied(self.applied);
+    }
+
+    /// Notes that the source could not give its offset. The wait for its writers then begins anew at its next answer,
+    /// because a replica calls the link to its master up before it has the commands that it has missed.
+    pub(super) fn note_failed_sample(&mut self) {
+        self.is_interrupted = true;
     }
 
     pub(super) fn note_applied(&mut self, offset: u64) {
@@ -82,5 +93,17 @@ mod tests {
         assert!(lag.time(at(60)).as_secs() == 54 && !lag.is_complete_since(at(6)));
         lag.note_sample(at(61), 90);
         assert!(lag.is_complete_since(at(61)) && !lag.is_complete_since(at(62)));
+    }
+
+    #[test]
+    fn the_first_answer_after_a_failed_one_does_not_complete_a_copy() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut lag = Lag::new(at(0), 10);
+        lag.note_failed_sample();
+        lag.note_sample(at(5), 10);
+        assert!(!lag.is_complete_since(at(1)));
+        lag.note_sample(at(6), 10);
+        assert!(lag.is_complete_since(at(1)));
     }
 }

@@ -212,11 +212,12 @@ impl Mover<'_> {
 
     /// Attends to Ctrl-C, to the link, and to the line of progress.
     pub(super) fn look_up(&mut self) -> Result<(), Stop> {
-        if self.lag.is_some() && self.counts.ending_since.is_none() && interrupt::clear() {
+        if self.lag.is_none() || self.counts.ending_since.is_some() {
+            interrupt::check()?;
+        } else if interrupt::clear() {
             self.counts.ending_since = Some(Instant::now());
             self.say("ending as soon as the source's writers have stopped and all is copied; Ctrl-C again gives up");
         }
-        interrupt::check()?;
         let Some(link) = &self.link else { return Ok(()) };
         link.take_news().iter().for_each(|line| self.say(line));
         if let Some(lag) = self.lag.as_ref().filter(|_| !self.is_quiet) {
