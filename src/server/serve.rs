@@ -131,7 +131,7 @@ impl Server {
         self.reply(None, conn, request, &ClientReply::Process(Box::new(figures)));
     }
 
-    /// Queues the turn's batches of watches and Redis replies on their connections.
+    /// Queues this turn's output on the connections: the batches of changes for watchers, and the Redis replies.
     pub(crate) fn queue_replies(&mut self) {
         self.call(Service::end_turn);
         self.service.flush(|conn, replies, action| match action {

@@ -87,7 +87,8 @@ fn effects(action: &Action) -> (bool, bool) {
 #[deny(clippy::wildcard_enum_match_arm)]
 fn permit_transaction(caller: &Caller, call: Option<TransactionCall>) -> Result<(), Refusal> {
     let role = Need::Role(Role::Transactions);
-    // The node refuses a call that cannot be decoded.
+    // The keys of a call that cannot be decoded are unknown, so it needs the rights to read and write all keys. If the
+    // caller has them, the node refuses the call as invalid.
     let Some(call) = call else { return caller.permit("transaction", &EVERYTHING) };
     match &call {
         TransactionCall::Run(transaction) => {

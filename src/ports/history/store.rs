@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The store of a recorder, which the gateway reads, and which the files' thread fills at the start.
+/// The history in memory, shared between threads. The `Recorder` adds to it, and the gateway reads it. At startup, a
+/// background thread loads the history files into it.
 #[derive(Clone, Debug, Default)]
 pub struct SharedStore(Arc<Mutex<Store>>);
 

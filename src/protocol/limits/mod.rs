@@ -261,7 +261,8 @@ pub const STRONG_FRAME_BYTES_MAX: usize = STORED_VALUE_BYTES_MAX + (8 << 20);
 /// The default and the highest value of `--redis-step-bytes`: what one Redis command, MULTI or script may read, change
 /// and answer. It holds 100,000 jobs of 2 KiB, which Redis moves in about a second.
 pub const STEP_BYTES_MAX: usize = 256 << 20;
-/// Largest frame (write set) from level 11 on, in bytes, where one step may change [`STEP_BYTES_MAX`].
+/// Largest frame (write set) once the cluster is upgraded to level 11, in bytes. From that level on, one Redis command,
+/// MULTI or script may change up to [`STEP_BYTES_MAX`] bytes.
 pub const LONG_FRAME_BYTES_MAX: usize = STEP_BYTES_MAX + STRONG_FRAME_BYTES_MAX;
 /// Body cap of a message between nodes that carries such a write set, or the replies of such a step.
 pub const LONG_BODY_BYTES_MAX: usize = STEP_BYTES_MAX + PEER_BODY_BYTES_MAX;

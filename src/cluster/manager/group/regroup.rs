@@ -64,8 +64,8 @@ impl GroupMember {
         self.begin_change(now, self.gather(addrs, since)?).map(|()| true)
     }
 
-    /// Makes the changes of the group that need no operator's command: going on alone, creating the first group, and
-    /// taking back a member with a new directory or address.
+    /// Makes the changes of the group that need no request. A manager started with `--alone` becomes the whole group,
+    /// the first group is created, and a member with a new directory or address is taken back.
     pub(super) fn regroup_unasked(&mut self, now: Now) -> Result<(), String> {
         if let Some(lone) = self.lone.take_if(|lone| lone.beats * GROUP_BEAT_MS >= GROUP_ROLL_CALL_MS) {
             return self.go_alone(now, lone);

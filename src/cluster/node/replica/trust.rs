@@ -108,8 +108,8 @@ impl Trust {
         view.epoch() < self.awaited_epoch
     }
 
-    /// Moves a shard from outdated to in doubt. It was compared with an owner that is ahead, or has no such owner any
-    /// more.
+    /// Changes a shard's state from "outdated" to "in doubt", as defined at the top of this file. Called once the shard
+    /// was compared with another owner, or no owner is left that could correct this node's restored copy.
     pub fn catch_up(&mut self, shard: Shard) {
         if self.outdated.remove(&shard) {
             self.doubt(shard);

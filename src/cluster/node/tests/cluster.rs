@@ -31,7 +31,7 @@ pub(super) const KEYSPACE: &str = "strong";
 pub(super) const CALLER: ConnId = ConnId(100);
 const STEP_MS: u64 = 10;
 
-/// What a rule for holding messages can tell apart.
+/// The kind of a message between nodes. A test passes `hold` a rule that delays messages by kind, sender and receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
     Proposal,

@@ -46,7 +46,8 @@ impl Returned {
         None
     }
 
-    /// A peer that replies and has been delivered its hints, which leaves less to differ.
+    /// A peer that can be compared now, and the shard to begin with. The peer must reply and must have received all its
+    /// hints, so that the comparison finds fewer differences.
     pub(super) fn ready(&self, env: &Env) -> Option<(NodeId, Shard)> {
         let is_ready = |peer| can_compare(peer, env) && env.replica.ledger.of(peer).hints == 0;
         self.0.iter().map(|(&peer, &from)| (peer, from)).find(|entry| is_ready(entry.0))

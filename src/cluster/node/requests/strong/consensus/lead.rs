@@ -452,7 +452,8 @@ impl Lead {
         env.replica.ledger.unhinted.extend(differing.map(|&node| (node, shard)));
         let dead = self.dead.take_batch(&mut rounds.removals, env.now());
         let is_needed = !self.has_checkpoint(env) || !requesters.is_empty() || !dead.is_empty();
-        // A key that anti-entropy has brought meanwhile may be stale: older than the majority's last checkpoint.
+        // Make no checkpoint if a repair or a move has changed this node's copy since the comparison began. A key that
+        // it brought may be older than the majority's last checkpoint.
         let is_unchanged =
             !env.replica.voter.repaired.contains(&shard) || env.is_planted(Mutant::CheckpointAfterMerge);
         let is_whole =
