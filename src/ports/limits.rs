@@ -101,8 +101,9 @@ pub(crate) const REDIS_POLL_PHASES: u64 = 8;
 /// The most keys for which a blocking command registers to be woken. It only polls any further keys, so that its
 /// messages to the leaders stay small.
 pub(crate) const REDIS_WAITED_KEYS_MAX: usize = 1024;
-/// How long a slot map must be unchanged before a cluster client gets MOVED, in milliseconds, so that nodes do not
-/// redirect it back and forth. A connection that may not be a cluster client's gets MOVED for only this long.
+/// How long the slot map must be unchanged before a cluster client gets MOVED, in milliseconds, so that nodes do not
+/// redirect it back and forth. If a connection is only presumed to be a cluster client's, MOVED replies also stop this
+/// long after the first one, since a plain client cannot follow them.
 pub const REDIS_MAP_MS: u64 = 1000;
 /// A stall of this node, in microseconds, after which a Redis client may have given up and gone to another node.
 pub(crate) const REDIS_STALL_US: u64 = 1_000_000;
@@ -133,7 +134,8 @@ pub const REDIS_SUBSCRIBER_BYTES_HIGH: usize = 16 << 20;
 pub const REDIS_SUBSCRIBER_BYTES_MAX: usize = 64 << 20;
 /// How long a subscriber that has read something counts as reading, in milliseconds.
 pub(crate) const REDIS_SUBSCRIBER_READS_MS: u64 = 2000;
-/// The rate of a publisher whose subscriber is behind. A client in Python reads faster than that.
+/// The rate, in bytes per microsecond, to which a publisher is slowed while one of its subscribers is far behind. Even
+/// a Python client reads faster than that, so the subscriber catches up.
 pub(crate) const REDIS_PUBLISHER_BYTES_PER_US: u64 = 1;
 /// The longest pause of a publisher whose subscriber is behind.
 pub(crate) const REDIS_PUBLISHER_PAUSE_MS_MAX: u64 = 500;
@@ -145,7 +147,8 @@ pub(crate) const REDIS_DELIVERY_STEPS_PER_TURN: usize = 1 << 20;
 pub(crate) const REDIS_DELIVERY_STEPS_PER_VISIT: usize = 64;
 /// Most steps of matching one pattern against one channel. An ordinary pattern takes one for each letter.
 pub(crate) const REDIS_MATCH_STEPS_MAX: usize = 1 << 16;
-/// How long other nodes may go on sending messages that have lost their last subscriber here, in milliseconds.
+/// The delay, in milliseconds, between a channel losing its last subscriber at this node and the other nodes being sent
+/// the new subscription filter. Until then they still forward that channel's messages here.
 pub(crate) const REDIS_FILTER_CLEARED_MS: u64 = 1000;
 /// The most memory for the keys that Redis clients track at one node. Above it, the oldest keys are invalidated.
 pub(crate) const REDIS_TRACKED_BYTES_MAX: usize = 128 << 20;
@@ -153,20 +156,24 @@ pub(crate) const REDIS_TRACKED_BYTES_MAX: usize = 128 << 20;
 pub(crate) const REDIS_TRACKED_KEY_BYTES: usize = 320;
 /// Most prefixes that one Redis connection tracks. Each changed key is compared with all of them.
 pub(crate) const REDIS_TRACKING_PREFIXES_MAX: usize = 64;
-/// How long a node may hold a poll for tracking while nothing changes, in milliseconds. A quiet node then seems silent
-/// for up to twice as long.
+/// Client tracking long-polls each node for changed keys. This is how long the node may delay its answer while nothing
+/// changes, in milliseconds. An answer only covers the time up to when its poll was sent, so what is known of an idle
+/// node can be twice this old.
 pub(crate) const REDIS_TRACKING_POLL_MS: u32 = 500;
 /// How long a node may leave the polls for tracking unanswered before it counts as silent, in milliseconds. This bounds
 /// how long a node that is cut off leaves its clients' caches stale.
 pub const REDIS_TRACKING_SILENCE_MS: u64 = 3000;
-/// How long the first tracked read of a database waits for nodes without which it could be tracked, in milliseconds.
+/// How long the first tracked read of a database waits for all reachable nodes to answer their first poll, in
+/// milliseconds, if enough have answered to report every write. A first answer that comes later empties the clients'
+/// caches.
 pub(crate) const REDIS_TRACKING_START_MS: u64 = 250;
 /// The interval at which a command that waits for the first polls of tracking looks again, in milliseconds.
 pub(crate) const REDIS_TRACKING_LOOK_MS: u64 = 1;
 /// How long a database is still polled after its last tracking client has left, in milliseconds. Clients that
 /// reconnect then need not wait.
 pub(crate) const REDIS_TRACKING_IDLE_MS: u64 = 60_000;
-/// A database is not polled for tracking while this many of its changed keys have not been looked at.
+/// Client tracking stops polling the nodes for a database's changed keys while this many are queued and not yet
+/// processed.
 pub(crate) const REDIS_TRACKING_NAMES_MAX: usize = 4096;
 /// The most changed keys and invalidations that tracking handles in one turn of the event loop: a few milliseconds.
 pub(crate) const REDIS_TRACKING_STEPS_PER_TURN: usize = 8192;
@@ -219,11 +226,12 @@ pub(crate) const SCAN_PAGES_MAX: usize = 8;
 pub(crate) const REDIS_REFUSALS_KEPT_MS: u64 = 15 * 60 * 1000;
 /// How long a script may wait for listings of keys, in milliseconds, beside the time that it has for its attempts.
 pub(crate) const REDIS_SCRIPT_LISTING_MS: u64 = 30_000;
-/// A script that has listed keys and uses more than this many runs at their leader, if they have one. Fetching them
-/// would take longer.
+/// A script that has listed keys (as with KEYS or SCAN) and then uses more than this many is sent to the database's
+/// leader, if all its keys have the same one. Fetching the keys to this node would take longer.
 pub(crate) const REDIS_LISTED_KEYS_AT_PORT: usize = 500;
-/// How often such a script is sent to the leader. A scan of a billion keys needs eleven listings, but a script that
-/// chooses its listings by the time would never be done.
+/// The most times that a script is sent to the leader under `REDIS_LISTED_KEYS_AT_PORT`. It is sent again for each
+/// further listing of keys that it needs. A scan of a billion keys needs eleven, but a script whose listings depend on
+/// the current time could ask for new ones for ever.
 pub(crate) const REDIS_LISTED_RUNS_MAX: usize = 32;
 
 /// The most erasures that an HTTP gateway runs or remembers. At the cap, the oldest finished one is forgotten.

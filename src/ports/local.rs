@@ -43,7 +43,8 @@ pub(crate) enum Sent {
 pub(crate) struct Attempts {
     /// When the first attempt was due, plus `excused_ms`.
     pub(crate) started: Option<Instant>,
-    /// The time that has passed during long steps, and does not count.
+    /// Milliseconds that do not count toward the request's time limit, because its leader may have been busy with a
+    /// very large MULTI or script (a long step). It is at most `LONG_STEP_MS`.
     excused_ms: u64,
     pub(crate) is_strong: bool,
     /// The id and the stamp of a write that has been sent.
@@ -153,15 +154,17 @@ impl Attempts {
         }
     }
 
-    /// Does not count the time up to `step_end`, in which a long step may have kept the request's leader busy. A write
-    /// that may have been applied gets no more time, because the receipt that prevents a second execution expires.
+    /// Extends the request's time limit by the time up to `step_end`, during which a very large MULTI or script (a long
+    /// step) may have kept its leader busy. A write that may have been applied gets no extension, because the stored
+    /// result (receipt) that keeps a retry from being applied twice expires.
     pub(crate) fn outlast_long_step(&mut self, step_end: Instant) {
         let Some(started) = self.started.filter(|&started| started < step_end && !self.may_be_applied) else {
             return;
         };
         let ms = (step_end.micros_since(started) / 1000).min(LONG_STEP_MS - self.excused_ms);
         self.excused_ms += ms;
-        // The next attempt gets a new stamp, since its receipt expires by that stamp.
+        // Clear the write's id and timestamp, so that the next attempt gets new ones. Its receipt's expiry is counted
+        // from that timestamp, and would come too early with the old one.
         (self.started, self.name) = (Some(started.after_ms(ms)), None);
     }
 

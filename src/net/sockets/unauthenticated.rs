@@ -33,7 +33,8 @@ pub(super) struct Unauthenticated {
     handshakes: ByHost,
     /// The host whose handshake was served last, for the round-robin.
     served: IpAddr,
-    /// The time up to which handshakes have spent their share of the event loop. They have credit if it is in the past.
+    /// Limits the event loop time that TLS handshakes get. Each handshake step moves this forward by its duration times
+    /// `HANDSHAKE_SHARE`. Handshakes have time credit left while it is in the past.
     paid_until: Instant,
     /// When the handshakes' time credit was last updated.
     now: Instant,
@@ -71,7 +72,8 @@ impl Unauthenticated {
         Some(conn)
     }
 
-    /// Credits the handshakes' share of the time that has passed, up to one turn's worth.
+    /// Gives TLS handshakes time credit for the time that has passed. Unused credit is capped at
+    /// `HANDSHAKE_TIME_PER_TURN`, so that it does not pile up while there are no handshakes.
     pub(super) fn earn(&mut self, now: Instant) {
         let oldest = now.checked_sub(HANDSHAKE_TIME_PER_TURN * HANDSHAKE_SHARE).unwrap_or(now);
         (self.paid_until, self.now) = (self.paid_until.max(oldest), now);

@@ -45,7 +45,8 @@ struct Failures {
 }
 
 impl Failures {
-    /// An obstacle comes last, because it can last for months and must not hide what has already failed.
+    /// The one failure to report. A predicted failure (`obstacle`) comes last, because it can last for months and must
+    /// not hide a renewal or reload that has already failed.
     fn most_urgent(&self) -> Option<&str> {
         self.renewal.as_deref().or(self.reload.as_deref()).or(self.obstacle.as_deref())
     }
@@ -136,7 +137,8 @@ impl Tls {
         lock(&self.0.wanted_hosts).clone()
     }
 
-    /// Records the outcome of an attempt to renew, which replaces any obstacle.
+    /// Records why an attempt to renew the certificate has failed, or `None` if it has not. This clears any failure
+    /// that `set_renewal_obstacle` has predicted.
     pub fn set_renewal_failure(&self, why: Option<String>) {
         let mut failures = lock(&self.0.failures);
         (failures.renewal, failures.obstacle) = (why, None);

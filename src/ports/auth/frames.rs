@@ -85,8 +85,9 @@ impl Authenticator {
         }
     }
 
-    /// Counts a reply against a native client's limits. Returns a replacement if the reply is a listing's page whose
-    /// cursor must be hidden from a logged-in user.
+    /// Counts a reply against a native client's rate limits. If the reply is a page of a key listing for a logged-in
+    /// user, returns a replacement whose cursor holds a hash instead of a key, so that the cursor reveals no key's
+    /// name.
     #[must_use]
     pub fn screen_reply(&self, now: Now, conn: ConnId, reply: &ClientReply) -> Option<ClientReply> {
         if !self.options.has_tls {

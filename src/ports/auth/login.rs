@@ -44,7 +44,8 @@ impl Authenticator {
     fn note_if_revoked(&mut self, cx: &Context<'_>, conn: ConnId, node: NodeId) {
         let certificate = (cx.proof)(conn).and_then(|proof| proof.certificate);
         if certificate.is_some_and(|it| it.is_member && self.gate.list().certs.is_revoked(it.id())) {
-            // The peer has only claimed this node id, so the map needs a cap.
+            // The node id comes from the peer's Hello and is not verified. A peer could send any number of different
+            // ids, so the map needs a cap.
             if self.revoked.len() >= MEMBERS_MAX {
                 self.revoked.pop_last();
             }

@@ -78,7 +78,8 @@ impl Passwords {
         if self.mistaken.len() > MISTAKEN_HOSTS_MAX {
             self.mistaken.pop_front();
         }
-        // The sort is stable: the host that was served goes to the end.
+        // Move the other checks of the host that was just served to the end of the queue, so that hosts take turns. The
+        // sort is stable, so the order is otherwise kept.
         self.queue.sort_by_key(|other| other.host == check.host);
         self.drop_unwanted(cx);
         self.begin(cx);

@@ -46,16 +46,16 @@ pub(super) enum Redeemed {
     Checked(Shown),
     /// A login that this server has yet to check.
     Unchecked(Login),
-    /// Only another server may know it.
+    /// This server does not have the ticket, but another server may.
     Unknown,
 }
 
 /// A request about a ticket (a login of the web console) that the gateway is to send to all servers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Errand {
-    /// Take this ticket, which is new or in use.
+    /// Give the other servers a copy of this ticket, which is new or still in use.
     Share(SharedTicket),
-    /// Send this ticket.
+    /// Ask the other servers for this ticket, which a request has presented and this server lacks.
     Find(TicketId),
 }
 

@@ -22,7 +22,8 @@ use gtstore_protocol::wire::group::GroupView;
 pub(super) fn health() -> Answered {
     ask_survey(Listing::Always, |mut survey| {
         Next::with_caller(move |caller| {
-            // The other nodes have answered this server, and not its caller.
+            // The nodes' reports name the keys of refused Redis commands. They were fetched with this server's rights,
+            // so remove those keys if the HTTP caller may not see them.
             let has_refusals = survey::answered(&survey.reports).any(|(_, it)| it.redis_refusals.is_some());
             if has_refusals && caller.is_some_and(|caller| !caller.may_observe("health")) {
                 survey.forget_refused_keys();
@@ -91,8 +92,9 @@ pub(super) fn ready() -> Answered {
     ask_readiness(|_, verdict| Ok(Next::Respond(readiness(verdict))))
 }
 
-/// `GET /readyz/drain`: like `/readyz`, but if nodes refuse puts for lack of room, the one with the lowest number
-/// reports that it is not ready. That holds up a drain.
+/// `GET /readyz/drain`: like `/readyz`, but if some nodes refuse puts for lack of room, the one of them with the lowest
+/// id reports that it is not ready. An orchestrator that waits for all nodes to be ready then does not stop another
+/// one.
 pub(super) fn ready_for_drain() -> Answered {
     ask_readiness(|facts, verdict| {
         let Some(earlier) = facts.earlier_owners().filter(|_| verdict.reasons.is_empty()) else {

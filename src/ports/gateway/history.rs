@@ -156,8 +156,8 @@ fn events_of(history: SharedStore, now: Now, node: Option<NodeId>, mut params: P
     let words = params.parsed::<String>("text")?.map(|text| text.to_ascii_lowercase());
     params.finish()?;
     Next::with_caller(move |caller| {
-        // A user's name is half of a login, so only callers who may change the cluster themselves see who made a
-        // change.
+        // Knowing a user's name helps an attacker to guess a login. So only callers who may change the cluster
+        // themselves see who made a change.
         let roles = [Role::Admin, Role::Cluster, Role::Keyspaces];
         let sees_users = caller
             .is_none_or(|it| !it.is_anonymous() && roles.iter().any(|&role| it.meets(Need::Role(role))));

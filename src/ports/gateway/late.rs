@@ -25,7 +25,8 @@ pub(super) struct Expected {
 }
 
 impl Expected {
-    /// Reads the headers. Refuses a write that is past its timeout, since a later delete may have left no trace.
+    /// Reads `X-GTStore-Sent` and `If-Match`. Refuses a write that was sent longer ago than its timeout. The key may
+    /// have been deleted since and its tombstone dropped, so a read could not show that the write is outdated.
     pub(super) fn of(request: &Request, options: &KeyOptions, now: WallMs) -> Result<Self, Response> {
         let sent =
             request.header(Header::Sent).map(|text| time_of_sending(&text, options, now)).transpose()?;

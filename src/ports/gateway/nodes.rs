@@ -26,8 +26,9 @@ pub(super) fn is_node(word: &str) -> bool {
     !is_number || word.parse::<u32>().is_ok_and(|number| number > 0)
 }
 
-/// Continues with the nodes that these words stand for, in their order. The server `whom` is asked only if some word
-/// is no number. Whether a number is that of a member is left to the caller.
+/// Resolves each word (a node's name, address or number) to a node id, and continues with the ids in the same order.
+/// The server `whom` is asked for the names only if some word is not a number. The caller must check that a number
+/// belongs to a member.
 pub(super) fn find_nodes(
     whom: Target,
     words: Vec<String>,
@@ -39,7 +40,8 @@ pub(super) fn find_nodes(
     ask_table_of(whom.clone(), move |_, _, table| {
         let question = survey::security();
         Next::ask(question.call(whom), REPLY_TIMEOUT_MS, move |_, _, outcome| {
-            // Without the names in the certificates, a host's name could be taken for that of another node.
+            // Fail if the report with the names from the nodes' certificates cannot be fetched. Matching only the
+            // addresses in the table could resolve a name to the wrong node.
             let report = question.read(outcome).map_err(|why| problem(503, "unavailable", &why))?;
             let names = Names::in_table(&report.names, &table);
             then(words.iter().map(|word| find(&table, &names, word)).collect::<Result<_, _>>()?)

@@ -22,8 +22,9 @@ const ROUTES: [&str; 6] = [
 ];
 const ROLES: [Role; 3] = [Role::Transactions, Role::Cluster, Role::Admin];
 
-/// The web console posts to these routes all the time, mostly to read, so they do not invalidate shared answers. None
-/// of them changes the cluster without an event in the history.
+/// POST routes that do not invalidate the shared answers, because the web console calls them all the time, mostly to
+/// read. That is safe: if one of them changes the cluster, the history records an event, and that invalidates the
+/// answers.
 const ROUTINE_POSTS: [&str; 3] = ["/v1/redis", "/v1/keys/details", "/v1/activity/follow"];
 
 type Subject = (&'static str, [bool; ROLES.len()]);

@@ -21,8 +21,9 @@ pub(crate) const LINKS_MAX: usize = 2 * gtstore_protocol::limits::MEMBERS_MAX;
 /// A server whose clock is this close to the acting manager's uses its own clock without an offset.
 pub(crate) const CLOCK_SLACK_MS: u64 = 500;
 
-/// The most that the clock for expiring rows advances per check. It is twice the interval, so that it catches up after
-/// a pause.
+/// The most that the store's `steady_time`, by which old rows are dropped, moves per check. The cap keeps a jump of the
+/// wall clock from dropping the history. It is twice the interval between checks, so that `steady_time` catches up
+/// after a pause.
 pub(crate) const AGING_MS_MAX: u64 = 2 * LOOK_MS;
 
 /// Most columns of a row, which leaves room for later releases.

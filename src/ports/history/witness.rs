@@ -95,7 +95,8 @@ impl Witness {
         let own = self.start(server_state.post, store).into_iter().chain(self.of_losses(&server_state));
         let mut entries: Vec<_> = (time..).zip(own).map(|(at_ms, event)| entry(at_ms, 1, event)).collect();
         let weight = weight(&server_state);
-        // A clock that was ahead has left events in the future, which say nothing of the present.
+        // Ignore stored events that are dated later than `until`. They were recorded while the clock was ahead, and are
+        // not recent events.
         let until = time.saturating_add(SAME_EVENT_MS);
         let mut events = Vec::from_iter(self.of_managers(now, &server_state));
         events.extend(self.of_status(now, server_state.status.take()));

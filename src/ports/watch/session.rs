@@ -267,7 +267,8 @@ impl Session {
         }
     }
 
-    /// Whether it is settled for each reachable node from which position its changes are read.
+    /// Whether every reachable node has a known position from which its changes are read. For a new watch, the node's
+    /// answer to the first poll gives that position.
     fn is_placed(&self) -> bool {
         self.sources.values().all(|source| source.since != Since::Now || !source.is_reached())
     }

@@ -176,7 +176,9 @@ impl KeyspaceCall {
     pub fn set(table: Table, name: &str, choice: SettingsChoice) -> Result<Self, Error> {
         let KeyspaceInfo { id, settings, .. } = KeyspaceInfo::named(&table, name)?;
         if choice == SettingsChoice::default() && table.has_become_synced(id) {
-            // Only limits are meant. A request that names `sync` would wait for every owner.
+            // No setting is to change, so the caller only wants to set limits. Send a request about limits, because a
+            // request that repeats the settings would include the durability `sync`, and the manager would then wait
+            // for every owner.
             let limits = table.limits_of(id);
             return Self::edit(table, name, &Edit::Limit(limits));
         }

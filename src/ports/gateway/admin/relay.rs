@@ -41,7 +41,8 @@ struct Relay {
 }
 
 impl Relay {
-    /// Tries the managers from the last, which is the acting one. `why` is the failure of the one before.
+    /// Sends the request to the last of `managers`, and to the one before it if that fails. The list initially ends
+    /// with the acting manager. `why` says why the previous attempt has failed.
     fn ask(self, mut managers: Vec<Listed>, why: &str) -> Answered {
         let Some(manager) = managers.pop() else {
             return Err(problem(

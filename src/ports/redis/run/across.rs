@@ -51,7 +51,8 @@ pub(super) struct Across {
     attempt_ms: u64,
     /// How long each fetch reserves its key against other writers, in milliseconds; 0 before the first conflict.
     claim_ms: u16,
-    /// Whether the script has come back from a leader that could not run it with its listings.
+    /// True if the script was sent to a leader with its key listings, and could not be completed there. It then runs at
+    /// this node, and is not sent to the leader again.
     is_returned: bool,
 }
 
@@ -222,7 +223,8 @@ impl Across {
 
     fn begin_with(&mut self, names: Vec<Name>, cx: &TaskContext<'_>) -> Next {
         self.attempt_ms = cx.age_ms;
-        // Listings that have taken long are kept, because no claim would outlast their repetition.
+        // If the script's key listings (KEYS, SCAN) were slow, reuse them and fetch only the keys again. Repeating the
+        // listings could take so long that the keys' reservations expire before the commit.
         match self.listing_ms > u64::from(CLAIM_MS.1 / 2) {
             true => self.snapshots.values_mut().for_each(Snapshot::forget_keys),
             false => {
@@ -314,7 +316,8 @@ impl Across {
         }
     }
 
-    /// The task that has the leader run this task's own script, if that has listed keys and one leader has them all.
+    /// Returns a task that sends this task's script to the database's leader, if the script has listed keys and all
+    /// keys of the database have one leader. Returns `None` after a conflict, or if that has been tried already.
     fn hand_to_leader(&mut self, cx: &TaskContext<'_>) -> Option<Listed> {
         let database =
             Listed::database_of(&self.works[0], cx).filter(|_| !self.is_returned && self.claim_ms == 0)?;
@@ -363,7 +366,7 @@ impl Across {
         });
         match Ask::atomic(batches, cx) {
             Ok(commit) => {
-                // Another attempt would fetch the keys again.
+                // Free the fetched values now. If the commit fails, the next attempt fetches the keys again anyway.
                 self.snapshots.values_mut().for_each(Snapshot::forget_keys);
                 self.stage = Stage::Committing { replies, names };
                 Ok(Next::Ask(vec![commit]))
@@ -372,8 +375,9 @@ impl Across {
         }
     }
 
-    /// Checks that no key has changed since it was fetched, and renews the claims. A commit would end them, and the
-    /// next attempt would then meet new writers again.
+    /// Ends an attempt that has changed nothing: fetches each key again to check that it is unchanged, which also
+    /// renews its reservation (claim). A commit could check that too, but it would release the reservations, so after a
+    /// failure the next attempt would compete with new writers again.
     fn verify(&mut self, replies: Vec<Reply>) -> Next {
         let watched = self.works[0].guards();
         let marks = self.snapshots.iter().flat_map(|(database, snapshot)| {

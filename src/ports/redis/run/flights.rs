@@ -168,8 +168,8 @@ impl Flights {
     /// The next request for the node. All reads and writes that are due go into one request.
     pub(super) fn take_request(&mut self, local: &Local<'_>) -> Option<LocalRequest> {
         while let Some(Refused { at, reason }) = self.refused.pop() {
-            // This node knows the keyspace. If another does not, it is behind or a flush is replacing the keyspace, so
-            // a retry may succeed.
+            // Pass `true`, so that a refusal for an unknown keyspace is retried too. This node knows the keyspace, so
+            // the node that refused has an older table, or a flush is replacing the keyspace.
             self.pause_or_fail(at, reason, true, local);
         }
         while let Some(&(_, at)) = self.paused.first().filter(|&&(until, _)| until <= local.now.mono) {

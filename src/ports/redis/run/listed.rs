@@ -64,7 +64,8 @@ impl Listed {
         Self { database, work, listings, listing: None, runs: 0 }
     }
 
-    /// The database of a single script, if all its keys have one leader that can take listings.
+    /// The database of `work`, if the work is a single script that can be sent to a leader together with its key
+    /// listings. That needs the same owners for all sectors of the database, and cluster level (feature version) 11.
     pub(super) fn database_of(work: &Work, cx: &TaskContext<'_>) -> Option<Database> {
         work.only_call().filter(|call| call.spec.flags.has(Flags::SCRIPT))?;
         let (database, table) =

@@ -143,7 +143,7 @@ impl Listing {
         Ok(Self::towards(database, goal))
     }
 
-    /// The listing that a script lacks.
+    /// Creates the task that lists keys for a script. `lack` describes the listing that the script has asked for.
     pub(super) fn for_script(database: Database, lack: Lack) -> Self {
         let goal = match lack {
             Lack::Size => Goal::Size,

@@ -400,7 +400,8 @@ impl Runner {
         let is_crowded = self.is_crowded_out(id);
         let running = &mut self.tasks[id];
         if is_crowded {
-            // The task ends, or starts again without its values.
+            // Stop counting the values that the task has fetched. After this refusal it either ends, or starts again
+            // without them.
             self.gathered_bytes -= std::mem::take(&mut running.earlier_bytes);
             running.failure = Some(Rejection::Overloaded);
             return self.ready.push_back(id);
@@ -432,7 +433,8 @@ impl Runner {
         running.may_have_written |= matches!(answer, Ok(Answer::Run(Some(_))));
         match answer {
             _ if running.failure.is_some() => {}
-            // The leader has bounded the replies of a run, and has applied its commands.
+            // Never refuse this answer for its size: the leader has already applied the commands, and has capped their
+            // replies.
             Ok(answer @ Answer::Run(_)) => running.answers[place] = Some(answer),
             Ok(_) if running.bytes > self.budget.per_request(REDIS_REPLY_BYTES_MAX) => {
                 running.failure = Some(Rejection::TransactionTooLarge);

@@ -122,7 +122,8 @@ impl Multi {
         if self.work.is_flushed(cx) {
             return Ok(Next::Done(Reply::NilArray));
         }
-        // No leader takes a key that is too long. On a snapshot it is absent.
+        // A leader would refuse a key that is too long. So execute the commands at this node instead, on fetched copies
+        // of the keys, where such a key reads as missing.
         if self.work.calls.iter().flat_map(|it| it.call.keys()).any(|key| key.len() > cx.key_bytes_max()) {
             return Ok(self.read_first());
         }

@@ -172,8 +172,8 @@ impl Surroundings for Trial<'_> {
         Some(stored)
     }
 
-    /// A listing lacks what other clients have changed in this trial. So a script that needs one is then left for the
-    /// next commit.
+    /// Offers no key listings once an earlier client's commands have changed something in this trial, because the
+    /// fetched listings do not show those changes. A script that needs a listing is then left for the next commit.
     fn lister(&self) -> Option<&dyn Lister> {
         if self.has_changes.get() { None } else { Some(self) }
     }

@@ -89,7 +89,8 @@ impl TaskContext<'_> {
         self.local.node.budget().per_request(bytes_max)
     }
 
-    /// The cluster's time, or this node's if that is unknown. No TTL may start at this node's time.
+    /// The cluster's time, or this node's wall clock if that is unknown. The wall clock may be wrong, so a task that
+    /// sets a TTL must first wait until the cluster's time is known.
     pub(super) fn time(&self) -> WallMs {
         self.local.time.unwrap_or(self.local.now.wall)
     }

@@ -217,7 +217,8 @@ pub(super) fn due(cx: &Context<'_>) -> Option<Instant> {
 /// Handles the reply to a read or a pop that was made for the session's blocked command. Returns the reply for the
 /// client if the wait is over.
 pub(super) fn land(cx: &mut Context<'_>, reply: Reply) -> Option<Reply> {
-    // Workers connect anew after a closed connection, but many of them exit at an error.
+    // If this node cannot serve the command, close the connection instead of replying with an error. Job queue workers
+    // reconnect after a closed connection and so find another node, but many of them exit at an error.
     if matches!(reply.fate(), Some(Fate::Transient | Fate::Unknown)) && sentinel::is_stranded(cx) {
         log::warn!(
             "the blocked Redis client at {} is closed, so that it looks for another node: this one cannot serve it",
@@ -228,7 +229,8 @@ pub(super) fn land(cx: &mut Context<'_>, reply: Reply) -> Option<Reply> {
         return None;
     }
     let (blocked, now) = (cx.session.blocked.as_mut()?, cx.now.mono);
-    // As in Redis, a key that gets another type does not end the wait. A move's error may be about its target.
+    // As in Redis, the wait goes on if the awaited key is set to another type. LMOVE and the like are exempt, because
+    // their WRONGTYPE may be about the target key, and must reach the client.
     let is_retyped =
         reply == Reply::WRONG_TYPE && blocked.has_found_nothing && !blocked.call.spec.flags.has(Flags::MOVES);
     let writes = blocked.call.spec.flags.has(Flags::WRITE);

@@ -37,7 +37,8 @@ pub(super) fn order(cx: &Context<'_>) -> Order {
         let (id, keyspace) = table.keyspace(cx.session.choices.database.keyspace())?;
         Some(id.is_strong() && table.present().count() <= usize::from(keyspace.settings.n))
     };
-    // A client that tracks keys needs moments without a read in flight, in which its races with changes are settled.
+    // A client with CLIENT TRACKING always gets full order. An invalidation that races with a read is repeated until no
+    // read is in flight, and with overlapping jobs that moment might never come.
     if cx.shared.options.order == Order::All || cx.session.tracking.is_some() || is_one_group() == Some(true)
     {
         Order::All

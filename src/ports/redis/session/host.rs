@@ -46,7 +46,7 @@ impl SentinelOptions {
 }
 
 impl Default for SentinelOptions {
-    /// The name that clients' examples use, and no port of its own.
+    /// The master name `mymaster`, which the examples of Sentinel clients use, and no separate sentinel port.
     fn default() -> Self {
         Self { names: vec!["mymaster".to_owned()], bound: None }
     }

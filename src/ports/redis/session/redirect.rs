@@ -24,8 +24,8 @@ pub(super) struct Follower {
     is_named: bool,
     /// The slots of other nodes when the map was last checked, and the time of that check.
     seen: (Ranges, Instant),
-    /// The slots of `own` that two checks in a row have found at the same other node. Nodes agree on a map that has
-    /// lasted that long.
+    /// The slots of `own` for which the client gets MOVED, each with its new address. They are filled in only if two
+    /// checks in a row have found the same slot map, since by then the other nodes agree on it.
     moved: Ranges,
     /// When to stop sending MOVED, in case the client turns out not to be a cluster client.
     until: Option<Instant>,

@@ -34,7 +34,8 @@ pub(super) fn decode(cx: &mut Context<'_>) -> Option<Request> {
     }
 }
 
-/// The request for a command, unless the cluster's level is too low for it. A node without a table runs no command.
+/// Turns a command into a request, or into an error if it needs a higher cluster level (feature version) than the
+/// cluster has. The check is skipped if the node has no cluster table yet, since it then runs no command anyway.
 fn at_level(host: &dyn Host, call: Call) -> Request {
     let table = call.spec.flags.has(Flags::LEVEL_ELEVEN).then(|| host.table()).flatten();
     match table.map_or(Ok(()), |table| call.check_level(table.level)) {

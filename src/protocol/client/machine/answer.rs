@@ -238,8 +238,8 @@ impl Client {
         let again = now.mono.after_ms(self.jitter.delay_ms(row.retries));
         // Retry only if enough time is left, because a retry that times out turns a known failure into an unknown
         // outcome. If the request was refused after waiting in a queue, the retry will probably wait as long, so
-        // require twice the time spent so far. The leader would not protect it: it starts a request however little time
-        // is left.
+        // require twice the time spent so far. The client must check this itself, because a leader starts a request
+        // however little time is left.
         let was_queued = matches!(reason, Rejection::Contended | Rejection::Overloaded);
         let spent_ms =
             if was_queued { self.time.to_true(now.mono).micros_since(row.began) / 1000 } else { 0 };

@@ -83,7 +83,9 @@ impl Follower {
         Named { val: val.filter(|val| name.is_some() && (was_sent || !val.is_empty())), name }
     }
 
-    /// The transaction that a second phase at node `me` is about, if any. It may be decided already.
+    /// Finds the transaction that a commit or abort request at this node (`me`) refers to, if any. `all` has the
+    /// prepared transactions. If none of them matches, the result comes from the remembered votes, and may be decided
+    /// already.
     fn find(
         &mut self,
         named: &Named,

@@ -28,7 +28,8 @@ const SECTIONS: [Section; 10] = [
     ("Replication", true, |_| fixed(&["role:master", "connected_slaves:0", "master_repl_offset:0"])),
     ("CPU", true, |cx| vec![format!("used_cpu_user:{:.6}", cx.host.cpu_us() as f64 / 1e6)]),
     ("Commandstats", false, commands),
-    // Cluster clients require a 1 here. The others go by `redis_mode`.
+    // Cluster clients require `cluster_enabled:1`. Other clients look at the field `redis_mode` instead, which never
+    // says `cluster`.
     ("Cluster", true, |cx| vec![format!("cluster_enabled:{}", u8::from(cx.shared.options.is_cluster))]),
     ("Keyspace", true, keyspace),
 ];

@@ -147,7 +147,7 @@ pub(super) fn refusal(session: &Session, call: &Call) -> Option<Reply> {
     })
 }
 
-/// Whether a caller may have all subscriptions of a session.
+/// Whether `caller` has the rights for all of the session's current subscriptions.
 pub(super) fn may_keep(caller: &Caller, session: &Session) -> bool {
     sentinel::may_hear_all(caller, session)
         || session.subscriber.subscriptions.all().all(|(topic, name)| caller.meets(need_to_hear(topic, name)))

@@ -10,7 +10,8 @@ use bytes::Bytes;
 use gtstore_protocol::types::NodeId;
 use gtstore_values::reply::Reply;
 
-/// The error of a node that names no master. It is no refusal of data, so it does not close the connection.
+/// The error reply to SENTINEL if this node cannot name a master. Unlike a refused read or write, it does not lead to
+/// the connection being closed.
 const NO_MASTER: Reply = Reply::fixed_error(
     "NOQUORUM this node reaches no majority of the database's owners; ask another node, and see `gtstore health`",
 );

@@ -38,8 +38,9 @@ impl<'a> Outlook<'a> {
     }
 }
 
-/// The shard whose leader is the master of a name. Its keyspace is that of the first database that exists, or else the
-/// default one. Its sector is that of the name as a key, which matters only if the database is spread.
+/// The shard whose leader is reported as the master for a Sentinel name. Its keyspace is that of the first numbered
+/// database that exists, or else the default keyspace. Its sector is found by hashing the name like a key, which
+/// matters only if the keyspace's sectors have different owners.
 pub(super) fn shard(table: &Table, name: &str) -> Shard {
     let database = DATABASE_NAMES.iter().find_map(|database| table.keyspace(database));
     (database.map_or(KeyspaceId(0), |(keyspace, _)| keyspace), table.sector_of(name.as_bytes()))

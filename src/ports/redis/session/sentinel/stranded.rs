@@ -5,7 +5,8 @@ use super::master::shard;
 use crate::limits::SENTINEL_REFUSED_MS;
 use crate::redis::session::state::{Context, Request};
 
-/// Whether this node sends Sentinel's clients elsewhere, although its cluster has begun to serve.
+/// Whether this node is *stranded*: its cluster is serving, but this node cannot get requests served by the leader
+/// behind one of the master names, as when it is cut off or stopping. Sentinel clients should then use another node.
 pub(in crate::redis::session) fn is_stranded(cx: &Context<'_>) -> bool {
     let Some(table) = cx.host.table().filter(|table| table.is_serving()) else { return false };
     cx.shared.options.sentinel.names.iter().any(|name| cx.host.serving_leader(shard(table, name)).is_none())

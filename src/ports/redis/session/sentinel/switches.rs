@@ -41,7 +41,8 @@ struct Audience {
 struct Tracker {
     /// The master that the subscribers are taken to know.
     announced: Option<Address>,
-    /// Another master that a client has been given since. That client must be called back if it does not last.
+    /// A master other than `announced` that some client has been given since. If it does not last, a switch from it
+    /// back to `announced` is published, so that this client returns.
     stray: Option<Address>,
     /// The master of the last look, and since when it has been that.
     seen: Option<(Address, Instant)>,
@@ -54,7 +55,8 @@ struct Switch {
 }
 
 impl Switches {
-    /// Has a connection that has reached this node at `local` told of switches, as far as it is subscribed then.
+    /// Registers a connection for `+switch-master` messages. It gets one only if it is subscribed to the channel when
+    /// the message is published. `local` is the address at which it has reached this node.
     pub(in crate::redis::session) fn listen(&mut self, now: Instant, local: IpAddr, conn: ConnId) {
         self.audience(now, local).listeners.insert(conn);
     }

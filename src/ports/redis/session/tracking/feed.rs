@@ -27,7 +27,9 @@ pub(super) struct Feed {
     /// When the feed began to poll for this keyspace.
     began: Instant,
     members: BTreeMap<NodeId, Member>,
-    /// How many of the nodes that have ever joined are not polled. That includes any that came and went unseen.
+    /// How many of the nodes that have ever joined are no longer polled, because they have left or are lost. If it
+    /// changes, changes of keys may have been missed. It also counts a node that joined and left between two tables
+    /// that this feed has seen.
     gone: usize,
     /// The worst loss since the last step.
     loss: Option<Loss>,
@@ -49,7 +51,7 @@ pub(super) enum Status {
     Deaf,
 }
 
-/// Why changes may never be named, from the milder to the worse.
+/// Why the feed may have missed changes of keys. The variants are ordered from the milder to the worse.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Loss {
     /// The keyspace was replaced, or a node is polled for the first time. Its changes are named from now on.
@@ -161,7 +163,8 @@ impl Feed {
         let is_silent =
             |it: &&Member| it.heard.is_none_or(|at| at.after_ms(REDIS_TRACKING_SILENCE_MS) <= now);
         let hears_all_writes = self.members.values().filter(is_silent).count() < write_quorum;
-        // A first answer that comes later empties the caches, so one that is on its way is worth a short wait.
+        // Wait briefly for every reachable node to answer its first poll before tracking begins. A first answer that
+        // arrives after that forces all clients to empty their caches.
         let wait_ms = if hears_all_writes { REDIS_TRACKING_START_MS } else { REDIS_TRACKING_SILENCE_MS };
         let is_awaited = |it: &Member| it.is_unplaced() && it.source.is_reached();
         if now < self.began.after_ms(wait_ms) && self.members.values().any(is_awaited) {
@@ -179,7 +182,8 @@ impl Member {
         Self { source: Source::new(Since::Now), heard: None }
     }
 
-    /// Whether the node has yet to say from which point its changes are named.
+    /// Whether the node has yet to answer its first poll. That answer fixes the position from which its changes are
+    /// reported.
     fn is_unplaced(&self) -> bool {
         self.source.since == Since::Now
     }

@@ -152,7 +152,9 @@ pub(super) fn deliver(cx: &mut Context<'_>, has_replied: bool) {
         let before = session.out.len();
         encode_push(&[Reply::bulk("invalidate"), keys], Protocol::Three, &mut session.out);
         session.caller.iter().for_each(|caller| caller.charge(cx.now.mono, 0, session.out.len() - before));
-        // Any other client that does not read has no command started, and so soon has no keys left to hear of.
+        // Only a BCAST client's invalidations count against the limit on unread bytes. In other modes a key is
+        // invalidated once per read, and a client that stops reading its replies gets no further reads started, so its
+        // invalidations stop by themselves.
         if tracking.mode == Mode::Broadcast {
             session.subscriber.note_fed(cx.now.mono);
         }

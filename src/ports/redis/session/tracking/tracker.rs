@@ -125,9 +125,11 @@ impl Tracker {
         let serial = match self.keys.serial_of(&name) {
             Some(serial) if serial >= followed.first_serial => serial,
             outdated => {
-                // The readers of an outdated entry have emptied their caches.
+                // Remove an entry from before the feed last missed changes, without telling its readers. They were told
+                // then to empty their caches.
                 outdated.into_iter().for_each(|serial| drop(self.keys.remove(serial)));
-                // Each new key displaces an old one at once, since one command may read more than a turn can drop.
+                // Above the memory cap, evict the oldest entry right here. One command may read more keys than the
+                // eviction in `advance` can drop in one turn of the event loop.
                 self.excess().into_iter().for_each(|serial| self.drop_entry(serial));
                 self.keys.insert(name, now)
             }
@@ -189,13 +191,15 @@ impl Tracker {
         }
     }
 
-    /// Asks the leaders when the newly tracked keys expire, because no poll names an expiry in time.
+    /// Asks the leaders when the newly tracked keys expire, so that this node can invalidate them at that time. The
+    /// polls for changed keys would report an expiry too late.
     #[inline]
     pub(in crate::redis::session) fn ask_expiries(&mut self, jobs: &mut Vec<(JobId, Job)>) {
         while self.asking < REDIS_TRACKING_ASKS_MAX
             && let Some((number, Name { database, key })) = self.keys.take_unasked()
         {
-            // A field may expire between the client's read and this one, so the question looks back.
+            // A hash field may have expired between the client's read and this request. So the request also covers
+            // expiries in the last `past_ms` milliseconds.
             let past_ms = (2 * REDIS_TRACKING_EXPIRY_WAIT_MS).to_string();
             let words = vec!["OBJECT".into(), "NEXTEXPIRY".into(), key.clone(), past_ms.into()];
             let Ok(call) = Call::parse(words) else { continue };
@@ -307,7 +311,8 @@ impl Tracker {
 }
 
 impl Followed {
-    /// Empties the caches of all holders. Only the listeners go on as such.
+    /// Tells all clients that may have cached a key of this database to empty their caches. Afterwards only the BCAST
+    /// clients (`listeners`) remain in `holders`. The others are added again by their next read.
     fn start_over(&mut self, clients: &mut Clients, next_serial: Serial) {
         self.first_serial = next_serial;
         let holders = std::mem::replace(&mut self.holders, self.listeners.clone());
@@ -330,7 +335,8 @@ impl Followed {
     }
 }
 
-/// Whether changes may happen that a feed with this status does not name in time.
+/// Whether a feed with this status may fail to report changes in time, so that clients cannot rely on it for
+/// invalidations.
 fn is_hopeless(status: Status) -> bool {
     matches!(status, Status::Deaf | Status::Eventual)
 }
