@@ -22,7 +22,8 @@ pub struct Record {
     pub ends: Option<WallMs>,
     /// For an invitation that several nodes share, how many more nodes may use it.
     pub uses_left: Option<usize>,
-    /// Whether this is a standing invitation. Its name is then its pattern.
+    /// Whether this is a standing invitation, which a node may use again. `name` then holds the pattern that the names
+    /// of such nodes must match.
     pub is_standing: bool,
 }
 
@@ -46,7 +47,8 @@ impl Record {
     }
 }
 
-/// The certificates, the invitations and the revocations.
+/// Converts the manager's reply into one list of records: the issued certificates, then the invitations, then the
+/// revocations.
 pub fn records(reply: CertsReply, now: WallMs) -> Vec<Record> {
     let issued = reply.issued.into_iter().map(|issued| Record {
         id: issued.holder,

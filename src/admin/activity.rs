@@ -300,7 +300,8 @@ pub fn backups(answers: &Answers) -> Json {
     )
 }
 
-/// The fields that identify a mirror. They include the user, so that no user can report in the place of another.
+/// The fields that identify a mirror (a process that copies a keyspace to another cluster) in its progress reports.
+/// They include the reporting user, so that one user's report cannot replace another user's.
 pub fn mirror_id(mirror: &Mirroring) -> [&str; 4] {
     [&mirror.keyspace, &mirror.target, &mirror.copy, &mirror.origin.user]
 }

@@ -34,7 +34,8 @@ pub(super) fn find_shut_out(survey: &mut Survey) {
             survey.views.values().filter(|view| view.observer != node).flat_map(|view| &view.nodes);
         rows.any(|row| row.node == node && row.health.is_up())
     };
-    // The holder of a revoked certificate may claim any id, so this counts only for a node that is not heard.
+    // Servers report the node ids that dial them with a revoked certificate. The holder of such a certificate may claim
+    // any id, so a report is believed only if no peer sees that node as up.
     let turned_away = answered(&survey.security_statuses).flat_map(|(_, report)| &report.revoked);
     let by_peers = turned_away.filter(|&&node| !is_heard(node)).map(|&node| (node, "is revoked".to_owned()));
     let by_manager =

@@ -54,8 +54,8 @@ impl State {
 
 /// The findings of a survey, and the background work in progress.
 pub struct Checkup {
-    /// The view of the server that was asked first. If that is a manager, a node that has answered the survey counts as
-    /// cut off rather than down.
+    /// The cluster status that the first server asked has reported. If that server is a manager and reports a node as
+    /// down, although the node has answered the survey, the node's health is corrected to `CutOff`.
     pub status: ClusterStatus,
     pub names: Names,
     pub findings: Vec<Finding>,

@@ -87,7 +87,8 @@ pub fn list(contact: &Contact) -> Step<Directory> {
 
 /// Lists all managers, the acting one last. They are found through the seeds, or else through the contacted node.
 pub fn managers(contact: &Contact) -> Step<Vec<Listed>> {
-    // Below level 10 there is one manager, and it may not know the question about a group.
+    // Below cluster level (feature version) 10 there is only one manager, and its release may not understand the
+    // request that lists the group of managers.
     let is_sole = contact.table.as_ref().is_some_and(|table| table.level < Level::TEN);
     let find = if is_sole { sole_manager } else { group };
     let is_node = |seed: &String| contact.status.nodes.iter().any(|node| node.addr == *seed);

@@ -99,7 +99,8 @@ impl Exchange {
             }
         }
         match heard {
-            // A node that has not joined yet will get another id, which only a new Welcome would show.
+            // A node that has not joined yet has the id 0, and gets its real id later. Only the Welcome of a new
+            // connection would show that id, so close this connection instead of keeping it for later requests.
             Heard::Welcomed(welcome) if welcome.server == Server::Node(NodeId(0)) => {
                 out.push((addr.to_owned(), Order::Hangup));
                 self.conns.remove(addr);

@@ -113,8 +113,9 @@ impl Names {
         rows
     }
 
-    /// Labels each `node 1` and `nodes 1, 2` in a text for people, and the nodes in a command such as `cluster replace
-    /// 1 2`. Ranges stay, and so does what is in double quotes, which may be a key.
+    /// Replaces node numbers with node names in a text for people. It handles `node 1`, `nodes 1, 2`, and the operands
+    /// of a command such as `cluster replace 1 2`. It leaves ranges such as `nodes 1 to 10` unchanged, and also text in
+    /// double quotes, which may be a user's key.
     pub fn label_text(&self, text: &str) -> String {
         let (mut labelled, mut rest, mut is_list) = (String::new(), text, false);
         let mut is_replaced = false;

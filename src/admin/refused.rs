@@ -1,5 +1,5 @@
-//! The part of a health report about Redis commands that limits have refused. They are no findings, because the cluster
-//! is well, and any client can cause one.
+//! The part of a health report that lists Redis commands which were refused for exceeding a limit. They are not
+//! reported as problems (findings), because any client can cause such a refusal in a healthy cluster.
 
 use super::json::object;
 use super::survey::{Survey, answered};
@@ -8,7 +8,7 @@ use gtstore_protocol::wire::RedisRefusal;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// For each family of limits, the latest refusal at any node, with the count of all nodes.
+/// One entry for each kind of limit: the most recent refusal at any node, with `count` summed over all nodes.
 pub(super) fn latest(survey: &Survey) -> Vec<RedisRefusal> {
     let mut by_limit: BTreeMap<&str, RedisRefusal> = BTreeMap::new();
     for refusal in answered(&survey.reports).flat_map(|(_, report)| report.redis_refusals.iter().flatten()) {

@@ -70,7 +70,8 @@ pub fn release_in(reply: Result<OperatorReply, NoReply>) -> Result<Release, NoRe
         Ok(OperatorReply::Audit(_) | OperatorReply::Diagnostics(_) | OperatorReply::RoundTrips(_)) => {
             Err(NoReply::unexpected())
         }
-        // Among the releases that lack the request, only the one of level 9 has this capability.
+        // The server is too old to be asked for its release. Of such servers, only those at cluster level 9 announce
+        // the `LIMITS` capability, so that bit identifies their release.
         Err(NoReply::TooOld { capabilities }) if capabilities & LIMITS != 0 => Ok(Release {
             version: VERSION_UNASKED.to_owned(),
             level_max: Level::OLDEST,

@@ -87,7 +87,8 @@ pub fn advice(status: &ClusterStatus, names: &Names) -> Option<String> {
         }
     });
     let dead = status.nodes.iter().find(|node| node.health == Health::Down && node.sectors.0 > 0);
-    // A node at another member's address is meant to succeed that one and no other, as a finding says.
+    // Do not suggest a new node as the dead node's replacement if it shares its address with another member. Such a
+    // node is meant to replace that member, and the health check has its own finding that says so.
     let has_own_addr =
         |node: &&NodeStatus| status.nodes.iter().all(|it| it.node == node.node || it.addr != node.addr);
     let is_empty = |node: &&NodeStatus| node.state == MemberState::Joining && node.sectors.0 == 0;

@@ -337,8 +337,9 @@ impl Survey {
         refusals.for_each(|refusal| refusal.name.key = Key::new());
     }
 
-    /// The later member that answers at a node's address. A process that has not joined yet has the id 0, and may be
-    /// the node itself. An earlier member is a predecessor whose directory has returned.
+    /// The member that now answers at `node`'s address, if it has a higher id and so joined later. A lower id is no
+    /// successor: 0 is a process that has not joined yet and may be `node` itself, and any other lower id is an earlier
+    /// member that was started again from its old data directory.
     pub(super) fn successor(&self, node: NodeId) -> Option<NodeId> {
         self.replaced.get(&node).copied().filter(|&other| other > node)
     }

@@ -61,8 +61,9 @@ pub struct Unread {
 
 /// Decides when to accept a snapshot in which some shards have no majority of equal copies.
 struct Patience {
-    /// From this time on, a snapshot is accepted if it only lacks shards whose owners are away, and no earlier try
-    /// lacked fewer. The comparison is needed because a slow node may seem to be away in one try.
+    /// From this time on, a snapshot is accepted if the only shards that it lacks are those whose owners are
+    /// unreachable, and no earlier try lacked fewer shards. The second condition is needed because a slow node may seem
+    /// unreachable in a single try.
     settles_at: Instant,
     /// From this time on, and after `TRIES_MIN` tries, any snapshot is accepted.
     ends_at: Instant,
@@ -76,7 +77,8 @@ struct Patience {
 struct Shortfall {
     /// The number of shards without a majority of equal copies.
     doubtful: usize,
-    /// Whether a majority of the owners of one of them answers. They were late, or their copies are being repaired.
+    /// Whether another try could do better, because for at least one of these shards a majority of the owners is
+    /// reachable. Those owners replied too late in this try, or their copies differ until a repair has finished.
     is_avoidable: bool,
 }
 

@@ -15,8 +15,9 @@ pub(crate) const READ_MS: u64 = 10_000;
 /// round trips, whichever is longer. The pause ends earlier once the copies are checked.
 pub(crate) const HOLD_MS: u64 = 100;
 pub(crate) const HOLD_ROUND_TRIPS: u64 = 10;
-/// The fewest tries at a snapshot before a backup leaves out shards whose owners answer. Six of them have the longest
-/// hold, so a slow node gets several chances however short the backup's wait is.
+/// The fewest tries at a snapshot before a backup gives up on shards whose owners are reachable. Each try pauses strong
+/// requests for longer, and the last six use the longest pause. So a slow node gets several chances, even if the user
+/// has set a short timeout.
 pub(crate) const TRIES_MIN: u32 = 10;
 /// Shards that are read at once, so that round trips overlap.
 pub(crate) const SHARDS_AT_ONCE: usize = 24;
@@ -25,7 +26,8 @@ pub(crate) const AHEAD_BYTES: usize = 1 << 20;
 
 /// A block of a backup file ends at this many bytes before compression. Each open file of a chain has one in memory.
 pub(crate) const BLOCK_BYTES: usize = 256 << 10;
-/// The largest block: a nearly full one, and a key with all its siblings.
+/// The largest valid block of a backup file, in bytes. A block that is just under `BLOCK_BYTES` can still take one more
+/// key with all its siblings.
 pub(crate) const BLOCK_BYTES_MAX: usize = BLOCK_BYTES + 2 * PEER_BODY_BYTES_MAX;
 
 /// The most writes, and the most bytes, that a restore sends as one batch.

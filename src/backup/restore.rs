@@ -128,7 +128,8 @@ impl Restoring {
         }
         let (calls, named): (Vec<_>, Vec<_>) =
             self.unsent.drain(..).map(|Unsent { call, key, version }| (call, (key, version))).unzip();
-        // In a keyspace with siblings, a put without a context replaces no value anyway.
+        // Restored puts must not replace what clients have written, so in an `lww` keyspace they are sent as puts that
+        // lose every conflict. A keyspace with siblings needs no such care: a put without a context replaces nothing.
         let yields = !self.is_strong
             && self.destination.conflict == Conflict::Lww
             && !self.planted.is(Mutant::RestoreOverWrites);

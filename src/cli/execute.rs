@@ -39,7 +39,7 @@ pub(crate) enum Prints {
     Data,
     /// Sentences and tables.
     Report,
-    /// A description of the command's result. The exit code is the result itself.
+    /// The output only describes the result, which the exit code already gives.
     Verdict,
     /// Like `Verdict`, for a write. The write may have been applied even if the command was interrupted.
     Change,

@@ -24,7 +24,8 @@ pub(crate) fn catch() -> CommandResult {
     if CAUGHT.set(true).is_ok() { catch_also(SIGINT) } else { Ok(()) }
 }
 
-/// Lets Ctrl-C end the process, whatever its commands ask for. A script must not go on with its next line.
+/// Makes Ctrl-C end the whole process, even if a command calls `catch` later. This is for a shell that runs a script,
+/// which must not continue with its next line after Ctrl-C.
 pub(crate) fn never_catch() {
     let _ = CAUGHT.set(false);
 }

@@ -222,8 +222,8 @@ fn log_in(config: &Config, choice: &Choice) -> CommandResult {
     Ok(())
 }
 
-/// Waits a moment for a manager that a script has started in the line before, and longer for managers that run but are
-/// still finding each other.
+/// Retries until the cluster answers. It waits briefly for a manager that is not listening yet, as when a script has
+/// only just started it. It waits longer if the managers run but have not yet formed their group.
 fn wait_for_start(store: &mut Store) -> CommandResult {
     let (began, mut has_told) = (Instant::now(), false);
     while let Err(error) = store.contact() {

@@ -81,13 +81,15 @@ pub(crate) const SOURCE_DIAL_WITHIN: std::time::Duration = std::time::Duration::
 pub(crate) const SOURCE_SILENCE_MAX: std::time::Duration = std::time::Duration::from_secs(60);
 /// The pause between two attempts to reach a source. Its backlog may hold only a few seconds of writes.
 pub(crate) const SOURCE_RETRY_AFTER: std::time::Duration = std::time::Duration::from_millis(200);
-/// How often a source is told how far its changes are applied. Its clients' WAIT takes up to this much longer.
+/// How often an import acknowledges its applied offset to the source Redis. A WAIT command of the source's clients may
+/// take up to this much longer.
 pub(crate) const SOURCE_ACK_EVERY: std::time::Duration = std::time::Duration::from_millis(200);
 /// How often a source is asked for its offset. The lag is overstated by up to this.
 pub(crate) const SOURCE_SAMPLE_EVERY: std::time::Duration = std::time::Duration::from_millis(100);
 /// The lag below which a copy is announced to be in step.
 pub(crate) const SOURCE_IN_STEP_LAG: std::time::Duration = std::time::Duration::from_secs(1);
-/// How long a source must have had no write before its writers count as stopped. They pause for this long, too.
+/// How long the source Redis must have had no write before an import assumes that the applications have stopped
+/// writing. This adds to the applications' downtime when they switch to the cluster.
 pub(crate) const SOURCE_QUIET: std::time::Duration = std::time::Duration::from_millis(500);
 /// Longest line of a source's reply in bytes. Its errors are far shorter.
 pub(crate) const SOURCE_LINE_BYTES_MAX: u64 = 64 << 10;
@@ -95,17 +97,19 @@ pub(crate) const SOURCE_LINE_BYTES_MAX: u64 = 64 << 10;
 pub(crate) const SOURCE_REPLY_ITEMS_MAX: u64 = 1 << 24;
 /// Longest bulk string from a source in bytes, which is held in memory. It may be the DUMP of a whole collection.
 pub(crate) const SOURCE_BULK_BYTES_MAX: i64 = 4 << 30;
-/// How often an import asks for one snapshot, and how often it begins anew. Each snapshot makes the source fork.
+/// The most attempts to download one snapshot from the source Redis, and also the most times that an import starts over
+/// with a new snapshot. Each attempt makes the source fork, which is expensive.
 pub(crate) const SNAPSHOT_ATTEMPTS_MAX: u32 = 5;
 /// Most keys that are fetched from a source in one transaction, during which it serves nobody else.
 pub(crate) const FETCHED_KEYS_MAX: usize = 128;
 /// An import of a running Redis sends fewer batches at once if each takes longer than this, which is a quarter of a
 /// request's time.
 pub(crate) const MOVE_BATCH_WAIT: std::time::Duration = std::time::Duration::from_millis(500);
-/// The fewest batches that it keeps in flight.
+/// The lower bound on the number of batches that an import of a running Redis allows in flight when it slows down.
 pub(crate) const MOVE_IN_FLIGHT_MIN: usize = 32;
-/// The bits in which an import remembers the keys that have had a TTL. They take 16 MiB. With ten million such keys,
-/// one in fourteen of the others is probed without need.
+/// The size in bits (16 MiB) of the hashed bitmap in which an import of a running Redis remembers the keys that have
+/// had a TTL. With ten million such keys, hash collisions give one in fourteen of the other keys a needless check for
+/// expiry.
 pub(crate) const EXPIRING_KEYS_BITS: usize = 1 << 27;
 
 /// The most files in a chain of one full backup and its incremental ones. Each is open and has a block in memory while

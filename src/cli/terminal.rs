@@ -69,7 +69,8 @@ pub(crate) fn read_line() -> Result<Option<Vec<u8>>, Failure> {
     while line.len() < TYPED_LINE_BYTES_MAX {
         interrupt::check()?;
         let ready = poll(&mut [PollFd::new(&stdin, PollFlags::IN)], wait.as_ref());
-        // Ctrl-C empties the terminal's buffer, so that the read would block.
+        // Do not read after Ctrl-C, even if the poll reported input. Ctrl-C empties the terminal's input buffer, so the
+        // read would block.
         if ready == Ok(0) || interrupt::is_raised() {
             continue;
         }

@@ -9,8 +9,9 @@ use gtstore_protocol::types::{NodeId, Room};
 use gtstore_protocol::wire::client::NodeStatus;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Tombstones that are overdue for removal although no member is absent are reported once there are this many, and they
-/// are `BACKLOG_MS_MIN` old. A few miss a round of removal now and then, and all of a sector's do while it moves.
+/// While no member is absent, a backlog of tombstones that are overdue for removal is reported only if it has at least
+/// this many keys and is `BACKLOG_MS_MIN` old. Smaller backlogs are normal: a few tombstones miss a round of removal
+/// now and then, and none are removed from a sector while it moves.
 const BACKLOG_KEYS_MIN: u64 = 100;
 const BACKLOG_MS_MIN: u64 = 30_000;
 
@@ -93,7 +94,8 @@ pub(super) fn owed(
     owed.into_iter().map(move |(node, (hints, bytes, holders))| {
         let (writes, bytes, holders) = (counted(hints, "write"), human_bytes(bytes), names(&holders));
         let text = format!("node {node} is owed {writes} ({bytes} of hints, kept by {holders})");
-        // A write to a moving copy goes to both the old and the new owner, so a stuck move holds up the hints.
+        // A write to a sector copy that is moving goes to both the old and the new owner. If one of the two is down,
+        // the move is stuck, and the hints for the other one cannot be delivered although it is up.
         let is_held_up = up.contains(&node) && stuck_moves(survey, up).any(|(mover, _)| mover == node);
         let advice = if survey.table.as_ref().is_some_and(|table| table.is_lost(node)) {
             "Hints for an evicted node go to the other owners automatically."

@@ -4,8 +4,10 @@ use crate::finding::{Finding, count_of};
 use gtstore_protocol::ring::{Host, Level, Sector, Table};
 use std::collections::BTreeSet;
 
-/// Reports copies that share a host, and whether a plan would part them. A cluster on one loopback address is meant to
-/// run on one machine. Below level 11 the table does not know the nodes' machines.
+/// Reports sectors that have several copies on one host. The advice is to rebalance if there are enough hosts, and
+/// otherwise to add hosts. Nothing is reported while sectors move, or for a cluster on one loopback address, which is
+/// meant to run on one machine. Nor is anything reported below cluster level (feature version) 11, where the routing
+/// table does not record the nodes' machines.
 pub(super) fn shared(table: &Table) -> Option<Finding> {
     if table.level < Level::ELEVEN || table.is_moving() {
         return None;

@@ -10,8 +10,9 @@ use std::collections::BTreeSet;
 /// The kind of the findings in this module. Any such finding makes the cluster unavailable.
 pub(crate) const MAJORITY_LOST: &str = "majority_lost";
 
-/// The finding about the losses that the table records and that no operator has accepted. Its text has the command that
-/// accepts these losses, and no later ones.
+/// The finding about keyspaces that have lost most copies of some sectors, and refuse those keys until an operator
+/// accepts the loss. Its text has the `accept-loss` command. That command names the epoch of the latest loss, so that
+/// it cannot accept a loss that happens later.
 pub(super) fn unaccepted(table: &Table) -> Option<Finding> {
     let (mut keys, mut nodes, mut epoch) =
         (Keys { of: table.sectors.len(), ..Keys::default() }, BTreeSet::new(), Epoch(0));
@@ -31,7 +32,8 @@ pub(super) fn unaccepted(table: &Table) -> Option<Finding> {
     finding(&keys, &nodes, &remedy, advice)
 }
 
-/// The finding about losses that the nodes' reports show, while no manager answers that could record them.
+/// The finding about sectors that have lost most of their copies while no manager answers. Only a manager can record a
+/// loss in the routing table, so these losses are derived from the nodes' own reports.
 pub(super) fn unrecorded(survey: &Survey) -> Option<Finding> {
     let table = survey.table.as_ref().filter(|_| matches!(survey.manager, Some(Err(_))))?;
     let (mut keys, mut nodes) = (Keys { of: table.sectors.len(), ..Keys::default() }, BTreeSet::new());

@@ -66,7 +66,8 @@ pub(crate) fn diagnose(survey: &Survey) -> Diagnosis {
         answered(reports).filter(|(_, it)| it.memory.is_some_and(|it| it.pressure.refuses_puts()))
     {
         no_room.entry(node).or_insert(Room::Low);
-        // Below level 11 a node reports its lack of memory as a low disk.
+        // Below cluster level (feature version) 11, a node reports a lack of memory as a low disk. Drop that report, so
+        // that the node does not get a false finding about its disk.
         if survey.table.as_ref().is_some_and(|table| table.level < Level::ELEVEN) {
             low_disks.retain(|&other, room| other != node || *room == Room::Full);
         }

@@ -1,4 +1,5 @@
-//! Finds the keyspaces that are together on owners which are filling up, although the cluster has further nodes.
+//! Finds keyspaces with the placement `together` (all keys on one set of owners) whose owners are running out of memory
+//! or disk, although the cluster has other nodes that could share the data.
 
 use crate::finding::{Finding, names};
 use crate::limits::{CROWDED_DISK_PERCENT, CROWDING_SHARE_PERCENT};
@@ -9,7 +10,8 @@ use gtstore_protocol::types::{KeyspaceId, NodeId};
 use gtstore_protocol::wire::StorageUse;
 use std::collections::BTreeSet;
 
-/// The keyspaces that are together, and would have more nodes if they were spread.
+/// The keyspaces with the placement `together` (all keys on one set of owners) that could use more nodes if their
+/// placement were changed to `spread`.
 pub(crate) fn spreadable(table: &Table) -> impl Iterator<Item = KeyspaceId> {
     let is_spreadable = |id: &KeyspaceId| {
         table
@@ -20,7 +22,8 @@ pub(crate) fn spreadable(table: &Table) -> impl Iterator<Item = KeyspaceId> {
     table.homes.now.keys().copied().filter(is_spreadable).filter(|&id| !table.redistributes(id))
 }
 
-/// One finding for each such keyspace that is much of the data of an owner whose memory or disk is running low.
+/// One finding for each keyspace from `spreadable` that takes up a large share (`CROWDING_SHARE_PERCENT`) of the data
+/// on a node whose memory or disk is running low.
 pub(super) fn crowded(survey: &Survey) -> Vec<Finding> {
     let Some(table) = &survey.table else { return Vec::new() };
     let finding = |id| {

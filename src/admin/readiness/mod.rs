@@ -45,14 +45,16 @@ pub struct Facts {
 pub struct Verdict {
     /// Why the process is not ready; empty if it is.
     pub reasons: Vec<String>,
-    /// Why a node that counts as ready cannot serve yet, or why no other node may stop all the same.
+    /// A remark on a verdict of "ready". It says either why the node cannot serve requests yet, or why no other node
+    /// should be stopped although this one is ready.
     pub note: Option<String>,
 }
 
 #[derive(Debug, Default)]
 pub struct Readiness {
     started: Option<Instant>,
-    /// Whether a node has finished its start, or a manager has voted beside an acting one.
+    /// Whether this process has finished starting. A node has done so once it has caught up and can serve. A manager
+    /// has done so once it has been a voting member of a group that had an acting (leading) manager.
     has_recovered: bool,
 }
 
@@ -98,13 +100,15 @@ impl Readiness {
         unready(reasons)
     }
 
-    /// Judges only a manager's place in its group, whatever the nodes do: whether another manager may stop.
+    /// Decides whether a manager is ready, by its state in the group of managers alone; the nodes are ignored. "Ready"
+    /// means that this manager votes, so that another manager may be stopped.
     pub fn judge_group(&mut self, group: &GroupView) -> Verdict {
         let reason = match group.managers.iter().find(|manager| manager.id == group.observer) {
             None if group.managers.is_empty() => Some("it has not joined a group of managers yet".to_owned()),
             None => Some("it is not a member of the group of managers".to_owned()),
             Some(own) if !own.state.votes() => Some(format!("it does not vote: {}", own.why)),
-            // Later it stays ready through a takeover, which is another manager's failure.
+            // The lack of an acting manager counts only during startup. Later it means that another manager has failed
+            // and a takeover is under way, which must not make this manager unready.
             Some(_) if !self.has_recovered && group.acting().is_none() => {
                 Some("no manager acts yet".to_owned())
             }
@@ -122,8 +126,9 @@ impl Readiness {
 }
 
 impl Verdict {
-    /// The answer of `/readyz/drain` at a ready node, given the reports of its [`Facts::earlier_owners`]. One that has
-    /// not replied may be the unready one.
+    /// The answer of `/readyz/drain` at a node that is ready but refuses puts. Only the full node with the lowest id
+    /// reports unready. `earlier` has the reports of the owners with lower ids ([`Facts::earlier_owners`]). If one of
+    /// them lacks memory too, or has not replied and so might, this node stays ready.
     #[must_use]
     pub fn for_drain(self, earlier: &[Option<SelfReport>]) -> Self {
         match earlier.iter().all(|report| report.as_ref().is_some_and(|report| !lacks_memory(report))) {
@@ -134,9 +139,10 @@ impl Verdict {
 }
 
 impl Facts {
-    /// Of all full nodes, only the one with the lowest number holds up a drain. The owners with lower numbers are
-    /// asked about their memory, and this returns their addresses. It is `None` if this node has room or is the only
-    /// owner, if an owner is down, or if one with a lower number lacks room.
+    /// The addresses of the owners with lower ids than this node, which must be asked whether they lack memory. Of all
+    /// full nodes, only the one with the lowest id fails `/readyz/drain`. Returns `None` if this node cannot be that
+    /// one: it has room, it is the only owner, another owner is not up, or an owner with a lower id is already known to
+    /// lack room.
     #[must_use]
     pub fn earlier_owners(&self) -> Option<Vec<String>> {
         let earlier = || self.other_owners().filter(|row| row.node < self.status.observer);
@@ -198,9 +204,10 @@ impl Facts {
             .then(|| format!("it has yet to repair its copies in {} of its sectors", withheld.sectors.len()))
     }
 
-    /// What a node has yet to do to take the place of a lost one. Its predecessor is an earlier member at its address,
-    /// or an evicted one whose sectors it joins to receive. A settled member that helps to rebuild a lost node's copies
-    /// has no predecessor, because all members may do that at once.
+    /// If this node is replacing a lost node, describes what is still missing; otherwise `None`. The node that it
+    /// replaces is either an earlier member at the same address, or an evicted member whose sectors it receives while
+    /// it joins. A member that has already joined, and only helps to rebuild a lost node's copies, replaces nobody. All
+    /// members may be doing that at once, and must not all become unready.
     fn succession_left(&self) -> Option<String> {
         let (table, me) = (self.table.as_ref()?, self.status.observer);
         let own = self.status.nodes.iter().find(|row| row.node == me)?;

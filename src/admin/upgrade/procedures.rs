@@ -89,15 +89,18 @@ pub fn finish(contact: Contact, wanted: Option<Level>) -> Step<Result<Finished, 
         }
         let finished = Finished { level, is_raised: release.level < level, servers };
         if release.level == level {
-            // An old manager would report success, although the other servers' upgrade has yet to be finished.
+            // The cluster is already at the newest level that the acting manager supports. If another server supports a
+            // higher one, the manager still runs the old release, and reporting success would be wrong.
             if releases().any(|other| other.level_max > level) {
                 let why = unchanged(&manager, &"it has yet to be upgraded");
                 return Step::Done(Err(Unfinished::Refused(why)));
             }
-            // The request changes nothing, but the manager checks the caller's right.
+            // The cluster is at this level already, so the request changes nothing. It is sent anyway, so that the
+            // manager checks that the caller has the right to finish an upgrade.
             return raise(cluster, manager, finished);
         }
-        // The acting manager itself refuses while a node is away or old. It does not know the other managers' releases.
+        // Check that every manager supports the new level, because the acting manager does not know the other managers'
+        // releases. Nodes need no check here: the acting manager refuses if one is unreachable or too old.
         for Row { at, release, .. } in rows.iter().filter(|row| row.at.server == Server::Manager) {
             let why = match release {
                 Ok(release) if release.level_max >= level => continue,

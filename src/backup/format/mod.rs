@@ -65,7 +65,8 @@ pub struct Head {
     pub logins: Option<Bytes>,
     /// The limits of the keyspaces that do not have the defaults, if there are any.
     pub limits: Option<Vec<(KeyspaceId, KeyspaceLimits)>>,
-    /// The keyspaces that were together on one set of owners, if there are any. `limits` is then present too.
+    /// The keyspaces that had the placement `together` (all keys on one set of owners); `None` if there were none. If
+    /// this is `Some`, so is `limits`.
     pub together: Option<Vec<KeyspaceId>>,
 }
 

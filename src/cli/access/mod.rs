@@ -54,7 +54,8 @@ fn note_missing_keyspaces(store: &mut Store, mut names: BTreeSet<&str>) {
     }
 }
 
-/// Sends a request. A change that fails has an unknown outcome if one of its attempts has had no reply.
+/// Sends a request. If a change fails after one of its attempts got no reply, the failure is reported as "outcome
+/// unknown", because that attempt may have been applied.
 pub(super) fn ask(store: &mut Store, to: &Target, request: &AccessRequest) -> Result<AccessReply, Failure> {
     let (reply, is_in_doubt) = store.tracking(|store| ask_until_ready(store, to, request));
     reply.map_err(|failure| {

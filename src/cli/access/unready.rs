@@ -51,8 +51,8 @@ impl Clients {
         }
     }
 
-    /// Names the servers whose clients are unknown. If no server has answered, the user probably lacks the right, and
-    /// the change itself will say so.
+    /// Warns of each server that has not listed its clients. If no server has, it prints nothing: the user is then
+    /// probably no administrator, and the request to secure the cluster will fail with that message.
     fn warn_of_silent(&self, servers: &Directory) {
         if self.0.iter().all(|(_, reply)| reply.is_err()) {
             return;

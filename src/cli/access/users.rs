@@ -51,7 +51,8 @@ pub(crate) fn passwd(
     }
     let reply = ask(store, &Target::Manager, &AccessRequest::OwnPassword(hash))?;
     let AccessReply::Changed(version) = reply else { return Err(unexpected()) };
-    // This login has just ended, so it cannot ask which nodes have the change.
+    // Changing the password has ended this connection's login. So the command cannot ask the manager which nodes have
+    // confirmed the change.
     super::Changed { version, unconfirmed: None }.print(out, &format!("{done}; log in with the new one"))
 }
 

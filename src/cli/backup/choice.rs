@@ -39,7 +39,8 @@ pub(super) fn run(runs: &Runs, asked: &Restore) -> Result<u64, Failure> {
 /// Returns `None` if nothing requested is missing.
 pub(super) fn shortfall(runs: &Runs, head: &Head, tail: &Tail, asked: &Restore) -> Option<String> {
     tail.gaps.as_ref()?;
-    // The other backups only serve the advice. This one is partial even if none of them can be read.
+    // The cluster's other backups are read only to suggest where the missing data can be found. If none of them can be
+    // read, go on with an empty history, so that this backup is still reported as partial.
     let history = runs.catalog().histories.into_iter().find(|it| it.cluster == head.cluster);
     let history = history.unwrap_or(History { cluster: head.cluster, runs: Vec::new() });
     let elsewhere = |run: Option<&Listed>, options: &str| match run {

@@ -175,7 +175,8 @@ fn fill(
         }
     }
     stagings.iter_mut().for_each(Staging::note_filled);
-    // A name that clients have taken meanwhile does not hold up the other keyspaces.
+    // Publishing fails with a conflict if a client has taken the keyspace's name during the restore. Publish the other
+    // keyspaces anyway, and report the conflicts at the end.
     let mut conflict: Option<Failure> = None;
     for staging in stagings {
         match staging.publish(store) {

@@ -20,7 +20,8 @@ pub(crate) fn warn_of_expiry(dir: &Path) {
 }
 
 fn warning(dir: &Path, certificate: &Certificate, now: WallMs) -> Option<String> {
-    // A server's certificate is a matter for `health`, and an expired one fails the login with its own advice.
+    // Warn only of a user's certificate that is about to expire. `health` reports on servers' certificates, and a
+    // certificate that has already expired makes the login fail with its own message.
     if certificate.is_member || now >= certificate.ends || !is_near(certificate, now) {
         return None;
     }

@@ -143,7 +143,8 @@ pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     print(store, out, &records)
 }
 
-/// The manager's records. To answer, it also records the certificates of the managers that it is connected to.
+/// Fetches the manager's list of certificates, invitations and revocations. As a side effect, the manager first adds to
+/// that list the certificates of the other managers that it is connected to.
 pub(crate) fn ask_records(store: &mut Store) -> Result<Vec<Record>, Failure> {
     ask(store, CertsRequest::List).map(records)
 }

@@ -58,8 +58,9 @@ pub(crate) fn set(store: &mut Store, out: &mut Output<'_>, addrs: &[String]) -> 
         );
     }
     if let Some(certified) = &certified {
-        // Listing also records the certificates of new managers, so that they can be named once these are lost. Only an
-        // administrator may list. Others get the warning without the commands.
+        // Listing the certificates also makes the manager record those of the new managers, so that they can still be
+        // revoked if those managers are lost. Only an administrator may list certificates. Other users get the warning
+        // below without the commands that revoke them.
         let (records, names) = (ask_records(store).unwrap_or_default(), ask_names(store, Target::Manager));
         let commands = Managers::ask(store, &group).leftovers(certified, &records, &names);
         if !(former.is_empty() && commands.is_empty()) {

@@ -171,7 +171,8 @@ pub(crate) fn stage_all(
     let dead = evicted_by(&changes);
     check_silent(store, &table, &dead)?;
     check(&table, &changes, applies)?;
-    // Without `--apply` it is staged all the same, because a script's `cluster apply` follows.
+    // If `--apply` only repeats evictions that have already happened, say so and change nothing. Without `--apply` the
+    // repeated change is still staged, because a script will run `cluster apply` next.
     if applies
         && table.staged.is_empty()
         && repeats_evictions(&Table { staged: changes.clone(), ..table.clone() })
@@ -198,7 +199,7 @@ pub(crate) fn stage_all(
     }
     if out.format == Format::Table {
         write!(out, "{}", outlook.staged_text())?;
-        // The rows of a plan with an obstacle show no change.
+        // If the plan cannot be applied now, its table of nodes would show no change, so the table is left out.
         if outlook.obstacle.is_none() {
             writeln!(out, "{}", outlook.rows_text(""))?;
         }
@@ -245,7 +246,8 @@ fn is_of_one(staged: &[Change], before: &[Change], changes: &[Change]) -> bool {
 pub(crate) fn apply(store: &mut Store, out: &mut Output<'_>, epoch: Epoch, yes: bool) -> CommandResult {
     let mut outlook = look(store)?;
     let dead = evicted_by(&outlook.plan.staged);
-    // If the epoch differs, the manager refuses the plan anyway.
+    // Check evictions only if the plan still has the epoch that is to be applied. Otherwise the manager will refuse the
+    // command anyway, and asking the user to confirm would be pointless.
     if !dead.is_empty() && outlook.plan.epoch == epoch {
         let table = store.table(Target::Manager)?;
         check_silent(store, &table, &dead)?;

@@ -23,7 +23,7 @@ pub(super) fn change(
     let id = after_moves(store, |table| KeyspaceCall::edit(table, name, &Edit::Place(placement)))?;
     let is_over = |table: &Table| !waits || table.next_placement(id) != Some(placement);
     let table = follow(store, "moving", is_over).inspect_err(|_| say_it_goes_on())?;
-    // A flush may have replaced the keyspace since, so it is found by its name.
+    // Look the keyspace up by its name again. A flush during the wait may have replaced it with one of another id.
     let id = KeyspaceInfo::named(&table, name)?.id;
     let present = table.next_placement(id).unwrap_or(table.placement_of(id));
     if present != placement {
@@ -36,8 +36,9 @@ pub(super) fn change(
     Ok(table)
 }
 
-/// Keeps a keyspace together that was just created to be filled. If the cluster cannot do that now, the keyspace stays
-/// spread, which is only slower. `final_name` is its name in the note about that.
+/// Gives a new, still empty keyspace the placement `together` (all keys on one set of owners). If the cluster cannot do
+/// that now, the keyspace stays spread, which is only slower, and a note is printed. The note uses `final_name`,
+/// because `name` may be a temporary name.
 pub(crate) fn gather_new(store: &mut Store, name: &str, final_name: &str) -> CommandResult {
     let table = store.table(Target::Manager)?;
     if table.level < Level::ELEVEN {

@@ -112,7 +112,8 @@ impl Outlook {
         )
     }
 
-    /// Says that a replacement is not needed, and what is left of the rebuild.
+    /// The message for a `cluster replace` of a node that is already evicted. It says that nothing changes, and
+    /// summarises the moves that are still rebuilding the node's copies.
     pub(super) fn evicted_already(&self) -> String {
         let rebuild = if self.plan.moves > 0 { self.under_way() } else { String::new() };
         format!("The eviction has happened already, so this changes nothing.\n{rebuild}")

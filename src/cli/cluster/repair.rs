@@ -123,7 +123,8 @@ fn conclude(store: &mut Store, status: &ClusterStatus, rows: &Rows, waits: bool)
         let text = format!("{left} shards are left at the timeout; the nodes go on with them");
         return Err(Failure::new(Exit::Unavailable, text));
     }
-    // After waiting, success promises that all copies are equal. The gaps were reported above.
+    // If the command has waited for the repair, exit code 0 promises that all copies are equal. So fail if a node was
+    // silent or missed a comparison. The failure has no text, because those cases were printed above.
     let is_short = rows.values().any(|said| said.as_ref().is_ok_and(|row| row.missed > 0) || said.is_err());
     if waits && is_short { Err(Failure::new(Exit::Unavailable, "")) } else { Ok(()) }
 }

@@ -39,7 +39,8 @@ pub(super) struct Server {
     pub(super) page: String,
     /// Where a node answers the Redis protocol, once it has started.
     pub(super) redis: Option<String>,
-    /// Where a node answers only as a sentinel, if it does. Before its first start, the address that it is asked for.
+    /// The address at which the node answers as a Redis Sentinel; `None` if it has no such port. Until the node's first
+    /// start, this holds the address that the node will be told to listen on.
     pub(super) sentinel: Option<String>,
 }
 

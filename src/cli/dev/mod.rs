@@ -383,7 +383,8 @@ fn print_processes(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResu
     };
     let mut rows: Vec<_> = cluster.managers.iter_mut().map(|it| row(it.process.name.clone(), it)).collect();
     for server in &mut cluster.nodes {
-        // In a secure cluster a node has the name of its directory.
+        // Show the directory's name (`node-N`) for a node that has no id yet. Show it in a secure cluster too, where it
+        // is also the name in the node's certificate.
         let is_named = server.id == 0 || cluster.secure.is_some();
         let name = if is_named { server.process.name.clone() } else { format!("node {}", server.id) };
         rows.push(row(name, server));

@@ -45,7 +45,8 @@ pub(super) fn preferred(port: u16) -> String {
     Some(local(port)).filter(|addr| is_free(addr)).unwrap_or_else(|| ANY_PORT.to_owned())
 }
 
-/// The address of the node with this number, if node 1 has `first`. One without a port, or with port 0, suits them all.
+/// The listen address for node `number`, given node 1's address `first`: each further node takes the next port. If
+/// `first` has no port, or port 0, every node gets `first` unchanged.
 pub(super) fn nth(first: &str, number: u16) -> String {
     match first.rsplit_once(':').map(|(host, port)| (host, port.parse::<u16>())) {
         Some((host, Ok(port @ 1..))) => format!("{host}:{}", port.saturating_add(number.saturating_sub(1))),

@@ -93,7 +93,8 @@ pub(crate) fn watch() -> ExitCode {
 fn is_server(pid: u32) -> bool {
     match std::fs::read(format!("/proc/{pid}/cmdline")) {
         Ok(line) => line.starts_with(b"gtstore-"),
-        // No such process, or no /proc to ask.
+        // If `/proc` exists, the error means that the process is gone. Without `/proc`, only test whether the id is in
+        // use.
         Err(_) => {
             !Path::new("/proc/self").exists() && pid_of(pid).is_some_and(|pid| test_kill_process(pid).is_ok())
         }

@@ -49,7 +49,7 @@ impl Router {
         Self { asked, is_named, found: BTreeSet::new(), others: BTreeSet::new() }
     }
 
-    /// Records the databases that are known of all the command's files.
+    /// Sets the Redis databases that are known to have keys in any of the files of this `import` command.
     pub(super) fn among(self, others: BTreeSet<u64>) -> Self {
         Self { others, ..self }
     }
@@ -67,7 +67,9 @@ impl Router {
     /// go to keyspaces of their own.
     pub(super) fn survey(&mut self, found: BTreeSet<u64>) -> Result<Vec<u64>, String> {
         self.found = found;
-        // If the other files have a single database, it goes into `default`, so a pipe cannot split them any more.
+        // If the user gave no option and there are several databases, each gets its own keyspace. The exception is when
+        // the other files have exactly one database. That one already goes into `default`, so it is too late to switch
+        // when a pipe, which could not be scanned in advance, brings a second database.
         if self.asked == Databases::Unsaid && self.has_several() && !self.is_named && self.others.len() != 1 {
             self.asked = Databases::Each;
         }

@@ -118,8 +118,9 @@ fn open(file: &str, position: &Arc<AtomicU64>) -> Result<(Origin, u64), Failure>
     })
 }
 
-/// The Redis databases of the `regular` files, if the user has named several files and has not said where databases go.
-/// Fails if they would share a keyspace, so that this is noticed before anything is imported.
+/// Scans the `regular` files (those that are not pipes) in advance, and returns the Redis databases that they have keys
+/// in. It does so only if the user has named several files and has not said where databases go. Fails if two databases
+/// would share a keyspace, so that this is noticed before anything is imported.
 fn survey<'a>(
     asked: &Import,
     regular: impl Iterator<Item = &'a str>,

@@ -50,7 +50,8 @@ pub(super) struct Load<'a> {
     /// The position in the file of a collection of which some slices have been sent, and more are to follow.
     unfinished: Option<Place>,
     waiting: AHashMap<CallId, Waiting>,
-    /// The keys of `waiting`, each with the record that is to be written after it.
+    /// The keys that have a request in flight. Each maps to the next record with the same key, if one has been read.
+    /// That record is written once the request has finished.
     keys: AHashMap<Bytes, Option<Box<Next>>>,
     waiting_bytes: usize,
     silence: Silence,

@@ -237,7 +237,7 @@ impl<'a> Sink<'a> {
             }
         };
         self.unfinished = has_more.then(|| Unfinished { key: key.clone(), kind, place, offset: Some(end) });
-        // A file may have more elements in a record than one command takes.
+        // One record of a file may hold more elements than one Redis command may carry, so split it into slices again.
         let mut slicer = Slicer::new(key, kind, offset, lifetime);
         for element in slice.elements {
             slicer.add(element).map_or(Ok(()), |full| self.give(place, Ok(full)))?;

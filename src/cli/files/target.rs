@@ -49,7 +49,8 @@ impl<'a> Target<'a> {
         // Replace the target of a symbolic link, not the link.
         let (path, there) = match OpenOptions::new().write(true).open(name) {
             Ok(there) if !there.metadata()?.is_file() => return straight(there),
-            // Append to an open descriptor: after a rename its holder would keep the old file.
+            // The path names an open file descriptor, such as `/dev/stdout`. Append to it directly: if the file were
+            // replaced by a rename, the process that holds the descriptor would still have the old file.
             Ok(_) if is_descriptor(Path::new(name)) => {
                 return straight(OpenOptions::new().append(true).open(name)?);
             }
@@ -62,7 +63,8 @@ impl<'a> Target<'a> {
         let partial = PathBuf::from(partial);
         let file = match alone(&partial) {
             Ok(file) => file,
-            // The temporary directory is shared, so the file keeps its private mode.
+            // The file exists, but no new file can be created beside it, so the export is first written to the system's
+            // temporary directory. Other users share that directory, so this file stays readable only by its owner.
             Err(error) if there.is_some() && is_read_only(&error) => {
                 let (file, partial) = temporary()?;
                 return Ok(Target::Beside { file: BufWriter::new(file), partial, path });

@@ -24,7 +24,8 @@ impl Inherited {
         Self(streams.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect())
     }
 
-    /// Closes the descriptors, once a child has inherited them. A failure only delays the end of a stream.
+    /// Closes this process's copies of the descriptors, once a child has inherited them. Errors are ignored: a copy
+    /// that stays open only makes the other end of its pipe or socket see end of file later.
     pub(super) fn release(self) {
         let null = OpenOptions::new().read(true).write(true).open("/dev/null");
         for descriptor in self.0 {

@@ -30,8 +30,8 @@ const GRACE_SHARE: u32 = 5;
 const ABANDONED_GRACE_MAX: Duration = Duration::from_secs(2);
 /// The environment variable that gives the command its fencing number.
 const FENCE_VARIABLE: &str = "GTSTORE_FENCE";
-/// How often the holder checks the lease, the supervisor and the command. It is a tenth of the margin that the shortest
-/// lease leaves between SIGKILL and its expiry.
+/// How often the holder process checks the lease, the supervisor and the command. With the shortest lease, SIGKILL is
+/// due 100 ms before the lock expires, and this interval is a tenth of that margin.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 /// Bytes of a lock's value that a message shows.
 const OWNER_BYTES_SHOWN: usize = 120;
@@ -56,7 +56,7 @@ struct Watch {
     grace: Duration,
 }
 
-/// Why the watch has ended.
+/// Why the holder has stopped watching the command.
 enum End {
     Command(ExitStatus),
     LockLost,
@@ -123,7 +123,8 @@ impl Holder {
         tree::keep_statuses()?;
         inherited.release();
         setsid().map_err(io::Error::from)?;
-        // This process may have been stopped since it took the lock.
+        // This process may have been suspended since it took the lock. Do not start the command if too little of the
+        // lease is left to stop the command again in time.
         let grace = locked.lease / GRACE_SHARE;
         if lock.time_left() <= grace {
             return Err(Failure::new(
@@ -216,7 +217,8 @@ impl Watch {
                     // The supervisor was stopped by SIGSTOP, which it cannot catch and forward, so stop the command
                     // here. It does forward the SIGCONT that follows.
                     let _ = kill_process(self.command, Signal::STOP);
-                    // A SIGCONT to the whole group may have come just before, and would not be passed on.
+                    // If the supervisor is running again, a SIGCONT to the whole process group may have reached the
+                    // command just before the SIGSTOP above. Nobody would send it again, so continue the command here.
                     if !tree::is_stopped(self.supervisor) {
                         let _ = kill_process(self.command, Signal::CONT);
                     }
@@ -228,7 +230,8 @@ impl Watch {
         End::LockLost
     }
 
-    /// Whether the supervisor has stopped itself to follow the command. Only then does it not block SIGCHLD.
+    /// Whether the supervisor has stopped itself because the command stopped, rather than being stopped from outside.
+    /// The supervisor shows this by unblocking SIGCHLD, which it blocks at all other times.
     fn supervisor_follows(&self) -> bool {
         tree::signals_of(self.supervisor, "SigBlk").is_some_and(|blocked| !blocked.contains(&SIGCHLD))
     }

@@ -46,7 +46,8 @@ pub(crate) fn supervise(locked: &Locked) -> CommandResult {
     let (holder, mut reports, go) = start_holder()?;
     tree::keep_statuses()?;
     inherited.release();
-    // The first process of a container gets no signal for which it has no handler.
+    // The kernel does not deliver a signal to process 1, as in a container, unless it has a handler for it. In that
+    // case, install handlers that exit, so that SIGTERM and the like still end the wait for the lock.
     for signal in heeded(&ENDING).into_iter().filter(|_| getpid().is_init()) {
         signal_hook::flag::register_conditional_shutdown(signal, 128 + signal, Arc::new(true.into()))?;
     }

@@ -66,7 +66,7 @@ impl Witness {
 
 impl Drop for Witness {
     fn drop(&mut self) {
-        // If it was reaped already, its id may be another process's.
+        // Kill the process only if it is still running. Once it has been reaped, another process may have its id.
         if self.is_running() {
             let _ = self.child.kill().and_then(|()| self.child.wait());
         }

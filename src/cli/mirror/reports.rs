@@ -35,7 +35,8 @@ pub(super) fn start(source: &Store, asked: &Mirror, copy: &str, figures: &Arc<Fi
     Ok(())
 }
 
-/// Reports while this process has the lock, until something fails or the mirror ends.
+/// Sends progress reports to the source's nodes, until a request fails or the mirror ends. It reports only while this
+/// process is the active mirror, which is the one that holds the mirror's lock.
 fn report(options: &StoreOptions, mirror: &Mirroring, figures: &Weak<Figures>) -> CommandResult {
     let mut store = interrupt::open_store(options.clone())?;
     let mut direct = Direct::new(ask_status(&mut store)?.cluster_id)?;

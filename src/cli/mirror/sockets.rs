@@ -99,7 +99,8 @@ impl Watching for Sockets<'_> {
         let Some(watches) = self.watch_of(side) else { return Ok(Heard::Nothing(None)) };
         let until = clock::mono().after_ms(wait_ms);
         loop {
-            // The clock is read first, since the process may be paused right after it has asked for the next batch.
+            // `next_batch` also requests the following batch, and `next_asked` must not be later than that request. So
+            // read the clock before the call: this process could be paused between the request and a later reading.
             let next_asked = now();
             match watches.next_batch(until.min(next_asked.mono.after_ms(MIRROR_CLOCK_MS)))? {
                 Some((_, batch)) => return Ok(Heard::Batch { batch, next_asked }),

@@ -88,7 +88,7 @@ pub(crate) fn run(
         let typed = input.read(&shell.prompt())?;
         interrupt::clear();
         match shell.take(typed)? {
-            // A signal has stopped the cluster, so there is nothing to ask.
+            // A signal has stopped the dev cluster, so leave without asking the user to confirm the loss of data.
             _ if cluster.is_some_and(LocalCluster::is_stopping) => break None,
             Next::Leave(code) if shell.may_leave() => break code,
             Next::Leave(_) | Next::Read => {}

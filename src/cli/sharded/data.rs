@@ -68,7 +68,8 @@ pub(super) fn append(store: &mut Store, key: &str, text: &str) -> Result<(), Err
     })
 }
 
-/// Deletes a key, and returns its value. A post leaves its author's list, and a user's data goes with the user.
+/// Deletes a key, and returns its value. Deleting a post also removes it from its author's list of posts. Deleting a
+/// user also deletes the user's posts and follows.
 pub(super) fn delete(store: &mut Store, key: &str) -> Result<Option<Bytes>, Error> {
     in_parts(store, |draft| {
         let Some(value) = draft.get(key)? else { return Ok(Break(None)) };

@@ -39,7 +39,8 @@ pub(super) fn change(store: &mut Store, changes: Vec<Typed>) -> CommandResult {
     if let [Typed::Join(Named::Addr(addr))] = &changes[..]
         && table.present().any(|(_, member)| member.addr == *addr && member.state == MemberState::Normal)
     {
-        // A node joins by itself unless it is started with `--manual`.
+        // The node is a member already, so this `join` has nothing to do. That is the usual case, because a node joins
+        // by itself unless it is started with `--manual`.
         return Ok(());
     }
     membership::stage_all(store, &mut Output::new(Format::Table, &mut io::sink()), &changes, (true, false))?;

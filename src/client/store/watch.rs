@@ -80,7 +80,8 @@ impl Store {
         Ok(Watch { watches, events: VecDeque::new(), positions, is_listing: false, has_failed: false })
     }
 
-    /// A connection for watches, each of which gets a batch at least every `wait_ms`.
+    /// Creates a connection that several watches can share. Each watch gets a batch of events at least every `wait_ms`
+    /// milliseconds.
     #[doc(hidden)]
     pub fn watches(&self, wait_ms: u32) -> Result<Watches, Error> {
         let mut store = Store::open_with(self.options.clone(), self.credentials.clone())?;

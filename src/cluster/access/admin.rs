@@ -187,7 +187,8 @@ pub struct SecurityStatus {
     pub expiry: Option<Expiry>,
 }
 
-/// What a server reports for `health`. [`SecurityStatus`] cannot grow, since released programs read it.
+/// A server's report on its security, for `health`. It is a separate type because no field can be added to
+/// [`SecurityStatus`]: earlier releases decode that type.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Report {
     /// How the server guards its ports.
@@ -310,8 +311,8 @@ structs! {
 }
 
 impl AccessRequest {
-    /// Whether the answer needs the contents of the manager's `--tls` directory. Those are read from files, so `Reach`,
-    /// which clients poll, goes without them.
+    /// Whether the manager must load its `--tls` directory to answer this request. That is so for all requests about
+    /// certificates except `Reach`, which clients poll, and which therefore must not cause file reads.
     #[must_use]
     pub fn needs_issuer(&self) -> bool {
         matches!(self, Self::Certs(request) if *request != CertsRequest::Reach)

@@ -37,8 +37,8 @@ impl Element {
         Some(Self::of_words(&words))
     }
 
-    /// The part for an element of a collection of this kind; `None` if the element is malformed. A consumer counts as
-    /// seen `now`.
+    /// Converts an element of a collection of this kind to a part of a Redis snapshot; `None` if the element is
+    /// malformed. An element does not record when a stream's consumer was last seen, so that time is set to `now`.
     pub(in crate::files) fn part(&self, kind: Kind, now: WallMs) -> Option<Part> {
         let (name, value) = (|| Bytes::copy_from_slice(&self.name), self.value.as_deref());
         Some(match kind {

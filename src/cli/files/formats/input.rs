@@ -23,7 +23,8 @@ pub(crate) struct Input {
     pub(super) line: u64,
     /// Line feed, or carriage return for the files of old Macs.
     pub(super) line_end: u8,
-    /// Bytes of the chunks that were used up since the last record.
+    /// The bytes consumed since the last record was found, counted in whole chunks. If this grows too large, the input
+    /// is refused, because it may be endless.
     gap_bytes: usize,
 }
 
@@ -34,7 +35,8 @@ pub(crate) struct Sample<'a> {
     pub(crate) line_end: u8,
     /// Whether the sample is the whole file.
     pub(crate) is_whole: bool,
-    /// Whether a refusal leads to another try with a longer sample.
+    /// Whether more input may still arrive for the sample. If so, and the format cannot be detected from this sample,
+    /// detection is tried again with a longer one.
     pub(super) may_grow: bool,
 }
 
@@ -162,7 +164,8 @@ impl Input {
     }
 }
 
-/// For a snapshot. A value that is skipped may have any size, so nothing that is read this way counts as a gap.
+/// Used to read a Redis snapshot (RDB file). Every read resets the count of bytes without a record, because a value
+/// that is skipped may have any size, and must not make the input look endless.
 impl Read for Input {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = Read::read(&mut self.peek()?, buffer)?;

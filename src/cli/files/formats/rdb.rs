@@ -45,7 +45,8 @@ pub(super) fn read(input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
     Ok(())
 }
 
-/// Reads a snapshot that arrives in pieces, and counts its records. For `tools/fuzz`: an import needs threads.
+/// Reads a Redis snapshot that arrives in pieces, and counts its records. This is an entry point for the fuzzer in
+/// `tools/fuzz`, which cannot use a real import, because that starts threads.
 ///
 /// # Errors
 /// The snapshot is refused.

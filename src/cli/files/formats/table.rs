@@ -93,7 +93,8 @@ fn remove_guards(cells: &mut [Vec<u8>], ended_in_quotes: bool, sink: &mut Sink<'
     let is_guarded = |cell: &[u8]| {
         cell.strip_prefix(b"'").and_then(|rest| str::from_utf8(rest).ok()).is_some_and(is_formula)
     };
-    // An export marks only rows with a formula. Other programs have their own reasons for quotes.
+    // An export marks a row only if it has put an apostrophe before a formula in it. Without such a cell, quotes around
+    // the last cell come from another program, and mean nothing here.
     if !is_guarded(key) && !is_guarded(value) {
         return;
     }

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use gtstore_values::call::Call;
 use gtstore_values::table::{Class, Flags, Right};
 
-/// The commands on one key that are run as they are.
+/// The single-key Redis commands that give the same result in the cluster as at the source, and so are replayed
+/// unchanged.
 const REPEATED: &str = "append bitfield decr decrby incr incrby persist pexpireat pfadd setbit setrange \
     hdel hgetdel hincrby hmset hpersist hpexpireat hset hsetex hsetnx \
     linsert lmove lpop lpush lpushx lrem lset ltrim rpop rpoplpush rpush rpushx sadd srem \
@@ -27,7 +28,8 @@ pub(super) struct Name {
 pub(super) enum Change {
     /// A command on one key.
     Run(Name, Words),
-    /// A pop from one list, whose element is the missing last word of a push to another.
+    /// A move between two lists, split into a pop from `source` and a push to `target`. `push` lacks its last argument,
+    /// which will be the element that the pop returns.
     Move { source: Name, pop: Words, target: Name, push: Words },
     /// The key has changed, and only the source knows how.
     Fetch(Name),
@@ -128,8 +130,9 @@ fn expiry_of_set(mut options: &[Bytes]) -> Option<&[Bytes]> {
     Some(expiry)
 }
 
-/// The words behind the key of an XADD or XTRIM, without the options that only a master accepts or needs. It makes an
-/// approximate trim exact, but leaves its LIMIT.
+/// The arguments after the key of a replicated XADD or XTRIM, without the options that only the master accepts or
+/// needs. For example, the master rewrites an approximate trim as an exact one but leaves its LIMIT in, and LIMIT is
+/// not valid for an exact trim.
 fn exact_stream_options(mut words: &[Bytes]) -> Vec<Bytes> {
     let mut kept = Vec::with_capacity(words.len());
     while let Some(option) = words.first() {

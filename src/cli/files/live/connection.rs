@@ -24,7 +24,7 @@ use std::time::Instant;
 const BUFFER_BYTES: usize = 256 << 10;
 /// Most levels of arrays in a reply. The deepest that is asked for has three.
 const DEPTH_MAX: u8 = 8;
-/// The first words of errors that pass by themselves.
+/// The prefixes of the Redis errors that are temporary, so that a later retry may succeed.
 const PASSING: [&str; 5] = ["LOADING", "BUSY", "NOMASTERLINK", "MASTERDOWN", "ERR max number of clients"];
 
 /// Opens connections to one server.
@@ -45,7 +45,8 @@ pub(super) struct Connection {
 /// ends the wait.
 pub(super) type Meanwhile<'a> = &'a mut dyn FnMut(&mut dyn Write) -> io::Result<()>;
 
-/// The bytes that arrive on a connection. Its end is an error.
+/// A reader of the bytes that arrive on a connection. If the server closes the connection, a read returns an error
+/// rather than end of file.
 pub(super) struct Incoming<'a> {
     socket: &'a mut BufReader<Box<dyn Socket>>,
     meanwhile: Meanwhile<'a>,

@@ -10,18 +10,20 @@ use gtstore_protocol::text::quoted;
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-/// Where a copy is in the source's commands.
+/// Applies the replication stream of the source Redis to the cluster, and tracks the position in that stream.
 pub(super) struct Follower<'a, 'b> {
     mover: &'a mut Mover<'b>,
     database: u64,
-    /// The end of the latest command that was taken.
+    /// The replication offset at which the last command taken from the stream ends.
     offset: u64,
-    /// The streams and groups that have read in this round, without the count of entries that they have read.
+    /// The Redis streams and consumer groups that have read entries in this round, and for which the source has not
+    /// sent the group's new `entries-read` counter. `count_reads` fetches those counters.
     uncounted: BTreeSet<(Name, Bytes)>,
 }
 
 impl<'a, 'b> Follower<'a, 'b> {
-    /// Goes on behind a snapshot that was asked for at `asked_at`, and whose commands end at `offset` in `database`.
+    /// Starts to follow the source after its snapshot has been stored. The snapshot was requested at `asked_at`. The
+    /// replication stream continues from `offset`, with `database` selected.
     pub(super) fn new(mover: &'a mut Mover<'b>, asked_at: Instant, offset: u64, database: u64) -> Self {
         mover.progress.clear();
         (mover.lag, mover.progress) =
@@ -29,7 +31,8 @@ impl<'a, 'b> Follower<'a, 'b> {
         Self { mover, database, offset, uncounted: BTreeSet::new() }
     }
 
-    /// Returns when the writers can be switched.
+    /// Applies the source's changes until the user has pressed Ctrl-C, writes to the source have stopped, and all of
+    /// them are copied. Applications can then be switched from the source to the cluster.
     pub(super) fn follow(mut self) -> Result<(), Stop> {
         let (mut sampled_at, mut is_announced) = (None::<Instant>, false);
         loop {
@@ -54,7 +57,8 @@ impl<'a, 'b> Follower<'a, 'b> {
         }
     }
 
-    /// Asks the source for its offset. An answer from another history says nothing about the copy.
+    /// Asks the source for its replication offset, to measure the lag. An answer with another replication id is
+    /// ignored, because its offset cannot be compared with the offset that has been applied here.
     fn sample(&mut self, now: Instant) -> Result<(), Stop> {
         match (self.mover.source.position(), &self.mover.link, &mut self.mover.lag) {
             (Ok(position), Some(link), Some(lag)) if position.history == link.received().history => {
@@ -69,7 +73,8 @@ impl<'a, 'b> Follower<'a, 'b> {
         }
     }
 
-    /// Applies the commands that have arrived, as far as one round holds them.
+    /// Applies one round of the commands that have arrived. The round stops taking commands when the queue of writes is
+    /// full, or after `SOURCE_SAMPLE_EVERY`.
     fn round(&mut self) -> Result<(), Stop> {
         let (started, mut was_written) = (Instant::now(), false);
         while !self.mover.is_full()
@@ -78,7 +83,8 @@ impl<'a, 'b> Follower<'a, 'b> {
             && let Some((offset, words)) = link.next_command()?
         {
             self.offset = offset;
-            // These are what a master sends when keys or fields expire.
+            // A Redis master sends these commands when keys or fields expire. Expiries go on after the applications
+            // have stopped writing, so these commands do not count as a sign of active writers.
             let may_be_expiry = ["del", "unlink", "hdel"].iter().any(|name| is(&words[0], name));
             let mut has_changed = false;
             for change in changes_of(self.database, words) {
@@ -101,7 +107,7 @@ impl<'a, 'b> Follower<'a, 'b> {
         Ok(())
     }
 
-    /// Queues a change. Returns whether it concerns the copy.
+    /// Queues a change. Returns whether it affects any of the databases that are being imported.
     fn apply(&mut self, change: Change) -> Result<bool, Stop> {
         let (mover, offset) = (&mut *self.mover, self.offset);
         if let Change::Run(name, _) | Change::Move { source: name, .. } | Change::Fetch(name) = &change {
@@ -147,7 +153,8 @@ impl<'a, 'b> Follower<'a, 'b> {
         Ok(true)
     }
 
-    /// An XREADGROUP arrives as XCLAIMs. Only later releases follow them with the group's count, in an XGROUP SETID.
+    /// Tracks the consumer groups whose `entries-read` counter must be fetched. Redis replicates an XREADGROUP as
+    /// XCLAIM commands, which do not update that counter. Only newer Redis releases then send it in an XGROUP SETID.
     fn note_reads(&mut self, name: &Name, words: &[Bytes]) {
         match words {
             [command, _, group, _, _, id, .., last] if is(command, "xclaim") && id == last => {
@@ -160,8 +167,9 @@ impl<'a, 'b> Follower<'a, 'b> {
         }
     }
 
-    /// Queues how many entries the groups have read, where the commands have not said so. The source may be further
-    /// on. Then the commands that are still to come cause another look.
+    /// Fetches the `entries-read` counters of the groups in `uncounted` from the source, and queues the commands that
+    /// set them. A fetched counter may be ahead of the commands applied so far. That is corrected later, because the
+    /// XCLAIMs that are still to come cause another fetch.
     fn count_reads(&mut self) -> Result<(), Stop> {
         let uncounted = std::mem::take(&mut self.uncounted);
         let mut streams = Vec::from_iter(uncounted.iter().map(|(name, _)| name));

@@ -4,7 +4,8 @@ use crate::limits::SOURCE_QUIET;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Most samples that are kept. Beyond that the latest is replaced, which only overstates the lag.
+/// Most samples that are kept. Beyond that, a new sample replaces the latest one, which can only make the reported lag
+/// too high.
 const SAMPLES_MAX: usize = 10_000;
 
 pub(super) struct Lag {
@@ -13,7 +14,8 @@ pub(super) struct Lag {
     applied: u64,
     /// The copy has every change that the source had made by this time.
     in_step_at: Instant,
-    /// No write that the copy has seen was made after this time. Deletes do not count, since expiries never stop.
+    /// The time of the latest write seen from the source, used to tell when its writers have stopped. Deletes are not
+    /// counted, because the source keeps sending them for keys that expire.
     written_by: Instant,
     /// Whether the latest question to the source has failed.
     is_interrupted: bool,
@@ -26,7 +28,8 @@ struct Sample {
 }
 
 impl Lag {
-    /// The lag of a copy that has a snapshot, which was asked for `at` this time, and ends at `applied`.
+    /// Starts measuring after a snapshot has been stored. `at` is when the snapshot was requested, and `applied` is its
+    /// replication offset.
     pub(super) fn new(at: Instant, applied: u64) -> Self {
         Self { samples: VecDeque::new(), applied, in_step_at: at, written_by: at, is_interrupted: false }
     }

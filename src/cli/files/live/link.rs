@@ -49,7 +49,7 @@ pub(super) struct Link {
 pub(super) enum End {
     /// The source no longer has the commands that were missed during a break.
     Gap,
-    /// The source has another history than before.
+    /// The source has a different replication id than before, so its offsets no longer match the copy.
     OtherHistory,
     Failed(String),
 }
@@ -105,7 +105,8 @@ pub(super) fn receive(
     let mark = line.strip_prefix(b"$EOF:").filter(|mark| mark.len() == MARK_BYTES);
     let announced = || str::from_utf8(line.strip_prefix(b"$")?).ok()?.parse::<u64>().ok();
     let size = mark.map(|_| u64::MAX).or_else(announced).ok_or_else(malformed)?;
-    // Nothing follows the mark until the first acknowledgement, so it can only be the last bytes that have arrived.
+    // A snapshot of unknown size ends with `mark`. The source sends nothing after the mark until this replica
+    // acknowledges the snapshot, so it is enough to compare the mark with the last bytes received.
     let mut tail = Vec::<u8>::new();
     while bytes < size && mark.is_none_or(|mark| tail != mark) {
         let piece = incoming.fill_buf()?;
@@ -128,8 +129,8 @@ fn start(
     known: Option<&Position>,
     meanwhile: Meanwhile<'_>,
 ) -> io::Result<Start> {
-    // A server that does not know one of these refuses it, and works without. Valkey 9 writes expiring fields only
-    // for a replica that claims its version.
+    // The replies are ignored: a server that does not know one of these options refuses it, and replicates without it.
+    // The version is announced because Valkey 9 includes expiring hash fields only for a replica of version 9.
     connection.ask(&["REPLCONF", "capa", "eof", "capa", "psync2"], meanwhile)?;
     connection.ask(&["REPLCONF", "version", "9.0.0"], meanwhile)?;
     let (history, next) =
@@ -262,7 +263,8 @@ impl Shared {
         loop {
             let words = match read_command(&mut incoming) {
                 Ok(words) => words,
-                // The source would send the same bytes again.
+                // The source has sent something that is not valid RESP. Give up, because after a reconnect it would
+                // send the same bytes again.
                 Err(error)
                     if error.kind() == ErrorKind::InvalidData && error.get_ref().is_some_and(is_own) =>
                 {
@@ -304,7 +306,8 @@ impl Shared {
     }
 }
 
-/// Whether an error comes from reading RESP, and not from TLS, whose damaged records a new connection would mend.
+/// Whether an error comes from parsing RESP rather than from TLS. Reconnecting cures a damaged TLS record, but not
+/// malformed RESP.
 fn is_own(error: &(dyn std::error::Error + Send + Sync + 'static)) -> bool {
     !error.is::<rustls::Error>()
 }

@@ -156,7 +156,8 @@ impl<'a> Run<'a> {
             return Err(Failure::new(Exit::Usage, format!("{} {obstacle}", asked.address)));
         }
         if asked.follows {
-            // A missing right should show now, and not when these are first needed.
+            // Try the commands that `--follow` may need later, on an arbitrary key. If the source's ACL forbids one of
+            // them, the import then fails now rather than halfway through.
             let any = Name { database: 0, key: "gtstore".into() };
             let tried = source.fetch(std::slice::from_ref(&any)).and_then(|_| source.group_counts(&[&any]));
             tried

@@ -1,4 +1,5 @@
-//! Carries out what the [`Replica`] decides: writes its batches, fetches its doubtful keys, and waits out trouble.
+//! Carries out what the [`Replica`] decides: it writes the batches to the cluster, fetches from the source the keys
+//! whose state in the cluster is uncertain ("doubtful"), and retries after temporary failures.
 
 use super::changes::Name;
 use super::lag::Lag;
@@ -22,19 +23,19 @@ use std::fmt::Display;
 use std::io::{self, BufReader, ErrorKind, Seek};
 use std::time::{Duration, Instant};
 
-/// One copy of a source, from one snapshot on.
+/// Copies a running Redis (the source) into the cluster: one snapshot, and with `--follow` the changes after it.
 pub(super) struct Mover<'a> {
     pub(super) source: &'a mut Source,
     pub(super) target: &'a mut Target,
     pub(super) counts: &'a mut Counts,
-    /// The commands behind the snapshot; `None` unless the source is followed.
+    /// The replication stream that follows the snapshot; `None` without `--follow`.
     pub(super) link: Option<Link>,
     pub(super) replica: Replica,
     /// How far the copy is behind; `None` until the snapshot is stored.
     pub(super) lag: Option<Lag>,
     pub(super) progress: Progress,
     pub(super) is_quiet: bool,
-    /// The latest trouble that was reported.
+    /// The text of the last temporary failure that was printed, so that it is not printed again at each retry.
     pub(super) trouble: String,
 }
 
@@ -50,15 +51,15 @@ pub(super) struct Counts {
     pub(super) fetched: u64,
     /// The keys that the source has and the copy lacks.
     pub(super) failed: u64,
-    /// When Ctrl-C has asked for the end.
+    /// When the user first pressed Ctrl-C, which tells `--follow` to end once everything is copied.
     pub(super) ending_since: Option<Instant>,
     told: u64,
 }
 
-/// Why a copy does not go on.
+/// Why the copying of the source has stopped.
 pub(super) enum Stop {
     Failed(Failure),
-    /// Only a new snapshot can bring the copy in step, for this reason.
+    /// The import must start over with a new snapshot of the source. The text gives the reason.
     Anew(&'static str),
 }
 
@@ -108,7 +109,8 @@ impl Mover<'_> {
         }
         let has_keys = loop {
             match self.target.claim(database) {
-                // At the start the cause may be a wrong address, and repeating the import costs little.
+                // Retry an unavailable cluster only once the snapshot is stored (`lag` is set). Before that, fail at
+                // once: the cause may be a wrong address, and little work is lost by running the import again.
                 Err(failure)
                     if self.lag.is_some() && matches!(failure.exit, Exit::Unavailable | Exit::Unknown) =>
                 {
@@ -156,7 +158,8 @@ impl Mover<'_> {
         self.replica.queued_keys() >= IMPORT_IN_FLIGHT || self.replica.queued_bytes() >= IN_FLIGHT_BYTES
     }
 
-    /// Brings all that is queued into the cluster, and fetches keys until none is doubtful.
+    /// Writes all queued commands to the cluster. Then it fetches from the source each key whose state in the cluster
+    /// is uncertain ("doubtful") and writes that too, until no such key is left.
     pub(super) fn settle(&mut self) -> Result<(), Stop> {
         loop {
             self.look_up()?;
@@ -171,7 +174,8 @@ impl Mover<'_> {
             self.replica.rest();
             self.tell_rejected();
             if let Some(error) = trouble {
-                // A write that has failed must not overtake the value that replaces it.
+                // A write that was reported as failed may still be on its way. Wait until it can no longer arrive, or
+                // it could overwrite the fresh value that is fetched and written next.
                 self.endure(Failure::of("the cluster", &error), self.target.write_lifetime())?;
             }
             if self.replica.doubtful().next().is_none() {
@@ -194,7 +198,7 @@ impl Mover<'_> {
         }
     }
 
-    /// Waits a moment after an error of the source, unless that would not help.
+    /// Handles an error from the source. It pauses so that the caller can retry, or fails if a retry would not help.
     pub(super) fn bear(&mut self, error: &io::Error) -> Result<(), Stop> {
         let failure = Failure::error(format!("the source: {error}"));
         match error.kind() {
@@ -210,7 +214,8 @@ impl Mover<'_> {
         say(line);
     }
 
-    /// Attends to Ctrl-C, to the link, and to the line of progress.
+    /// Does the periodic checks of a long wait: it handles Ctrl-C, prints the news of the replication link, and updates
+    /// the progress line. Fails if the link has ended.
     pub(super) fn look_up(&mut self) -> Result<(), Stop> {
         if self.lag.is_none() || self.counts.ending_since.is_some() {
             interrupt::check()?;
@@ -237,7 +242,8 @@ impl Mover<'_> {
         }
     }
 
-    /// Whether the end was asked for long ago, and the source has not confirmed the copy since.
+    /// Whether to stop waiting for an unreachable source: Ctrl-C was pressed more than `SOURCE_SILENCE_MAX` ago, and
+    /// the copy has not been known to be up to date for that long either.
     fn is_end_overdue(&self) -> bool {
         self.counts.ending_since.is_some_and(|since| since.elapsed() > SOURCE_SILENCE_MAX)
             && self.lag.as_ref().is_none_or(|lag| lag.time(Instant::now()) > SOURCE_SILENCE_MAX)
@@ -254,7 +260,8 @@ impl Mover<'_> {
         }
         let names = Vec::from_iter(self.replica.doubtful().take(FETCHED_KEYS_MAX).cloned());
         let fetched = self.ask(|source| source.fetch(&names))?;
-        // The values are used only once their changes have arrived too. A failover could otherwise take those back.
+        // Use the fetched values only once the replication stream has reached the offset at which they were read.
+        // Otherwise a failover of the source could discard writes that these values already contain.
         let offset = fetched.position.offset;
         while let Some(link) = &self.link {
             let received = link.received();
@@ -282,7 +289,8 @@ impl Mover<'_> {
         Ok(())
     }
 
-    /// Reports trouble that may pass, and waits. Unless the source is followed, the import fails instead.
+    /// Prints a temporary failure, and waits for `time` so that the caller can retry. Without `--follow` there are no
+    /// retries, and the failure is returned instead.
     fn endure(&mut self, failure: Failure, time: Duration) -> Result<(), Stop> {
         if self.link.is_none() {
             return Err(failure.into());

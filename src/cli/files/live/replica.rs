@@ -32,17 +32,19 @@ pub(super) struct Replica {
     queues: BTreeMap<Name, VecDeque<Step>>,
     /// The bytes of the words that were queued since all queues were last empty.
     queued_bytes: usize,
-    /// The element that each pop has given to its push, by the number of their move; `None` if the pop has failed.
+    /// For each move between two lists (such as LMOVE), by its number: the element that its pop returned, and that its
+    /// push will add. It is `None` if the pop has failed.
     moved: AHashMap<u64, Option<Bytes>>,
     moves: u64,
     doubtful: BTreeSet<Name>,
     /// The keys that were fetched, each with the offset up to which its value has all changes.
     ahead: AHashMap<Name, u64>,
     unfit: AHashSet<Name>,
-    /// The keys that have become unfit since they were last taken, each with the reason.
+    /// The keys that were found impossible to store ("unfit") since the last `take_rejected`, each with the reason.
     rejected: Vec<(Name, String)>,
-    /// A bit for each key that has ever had a TTL, and another if one of its fields has. Keys share bits, which only
-    /// costs a probe.
+    /// A bitmap, indexed by a hash of the key, of the keys that may expire. One bit is set if a key has ever had a TTL,
+    /// and another if one of its hash fields has. A hash collision is harmless: it only causes a needless check (probe)
+    /// of whether the key has expired.
     expiring: Vec<u64>,
 }
 
@@ -55,15 +57,16 @@ struct Step {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
-    /// A part of a whole value. If the cluster refuses it, fetching the key would not help.
+    /// The command stores all or part of a value from the snapshot or from a fetch. If the cluster refuses it, the key
+    /// is left out, because fetching the same value again would not help.
     Copy,
     /// A command of the source.
     Change,
     /// A probe, or a command on fields, whose reply shows whether something has expired here.
     Probe,
-    /// The pop of a move.
+    /// The pop half of a move between two lists (such as LMOVE), with the move's number.
     Pop(u64),
-    /// The push of a move, which still lacks its element.
+    /// The push half of the move with this number. Its element is filled in once the pop has returned it.
     Push(u64),
 }
 
@@ -236,7 +239,8 @@ impl Replica {
         }
     }
 
-    /// Forgets what is no longer needed, once the commands up to `offset` have run and no key is doubtful.
+    /// Removes from `ahead` the keys that were fetched at or before `offset`, since the replication stream has caught
+    /// up with them. Call it once the commands up to `offset` have run and no key is waiting to be fetched.
     pub(super) fn pass(&mut self, offset: u64) {
         self.ahead.retain(|_, fetched| *fetched > offset);
     }

@@ -45,7 +45,8 @@ impl Source {
         Info::of(self.ask(&[request(&["INFO", section])])?.pop())
     }
 
-    /// How far the source's changes go. A replica that has lost its master does not know that, and so fails.
+    /// The source's current replication id and offset. Fails if the source is itself a replica that has lost its
+    /// master, because its offset may then be out of date.
     pub(super) fn position(&mut self) -> io::Result<Position> {
         let info = self.info("replication")?;
         if info.field("master_link_status") == Some("down") {
@@ -87,8 +88,8 @@ impl Source {
         }
     }
 
-    /// For each stream, the commands that give its groups the progress that they have at the source. There are none if
-    /// the key is no stream any more.
+    /// For each Redis stream in `names`, the XGROUP SETID commands that copy its consumer groups' read positions from
+    /// the source. A key that is no longer a stream gets no commands.
     pub(super) fn group_counts(&mut self, names: &[&Name]) -> io::Result<Vec<Vec<Words>>> {
         let questions = |name: &&Name| {
             [

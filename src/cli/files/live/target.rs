@@ -1,4 +1,5 @@
-//! The cluster's side of a move: the keyspace of each database, what it can hold, and the batches that write to it.
+//! The cluster's side of an import from a running Redis: the keyspace for each Redis database, its limits, and the
+//! batches of commands that write to it.
 
 use super::changes::Name;
 use super::replica::{Batch, Outcome};
@@ -26,7 +27,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 pub(super) struct Target {
-    /// A store of its own, which Ctrl-C does not interrupt: that would leave the outcomes of its writes unknown.
+    /// A separate client of the cluster, which Ctrl-C does not interrupt. An interruption would leave the outcomes of
+    /// the writes in flight unknown.
     store: Store,
     table: Table,
     /// The keyspace of `-k`; empty if each database has its own.
@@ -76,7 +78,8 @@ impl Target {
         Duration::from_millis(u64::from(self.store.options().timeout_ms.max(REQUEST_TTL_MS)) + 1000)
     }
 
-    /// A sentence for each bound or disk that is too small for the data.
+    /// One warning for each keyspace whose size limit is too small for its database, and one if the nodes together have
+    /// too little free disk space for all copies of the data.
     pub(super) fn shortages(&mut self, survey: &Survey) -> Result<Vec<String>, Failure> {
         let (mut shortages, size) = (Vec::new(), |bytes| bytes_cell(Format::Table, bytes));
         for (&database, data) in &survey.databases {
@@ -159,7 +162,8 @@ impl Target {
         self.check(database)?;
         let is_new = self.table.keyspace(&self.keyspace(database)).is_none();
         if is_new && let Err(failure) = create_database(&mut self.store, &self.table, database) {
-            // A Redis client that selects the database creates it too.
+            // A Redis client that selects this database also creates its keyspace, and may have just done so. So the
+            // failure is ignored if the keyspace exists now.
             let keyspace = self.keyspace(database);
             if !self.store.table(Asked::Manager).is_ok_and(|table| table.keyspace(&keyspace).is_some()) {
                 return Err(failure);
@@ -183,8 +187,8 @@ impl Target {
         Ok(page.map(|page| page.iter().map(|listed| name(&listed.key)).collect()))
     }
 
-    /// Runs batches side by side, and takes their commands. The client repeats each under one id for ten seconds, so
-    /// that it is applied once across a change of leader.
+    /// Sends the batches to the cluster concurrently, moving the commands out of each batch. The client retries a batch
+    /// for up to ten seconds under the same operation id, so it is applied only once even if the leader changes.
     pub(super) fn run(&mut self, batches: &mut [Batch]) -> Result<Wave, Failure> {
         let mut calls = Vec::with_capacity(batches.len());
         for Batch { name, commands, .. } in batches {

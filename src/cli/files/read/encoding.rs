@@ -74,7 +74,8 @@ pub(super) fn doubt(head: &[u8], charset: Charset, choices: &Choices) -> Option<
     }
     let text = WINDOWS_1252.decode_without_bom_handling(head).0;
     let words = || text.split(|letter: char| letter.is_ascii() && !letter.is_ascii_alphabetic());
-    // These letters stand where the other code pages have their most common ones.
+    // Show words with these letters first. The central European and Turkish code pages use the same bytes for their
+    // most common letters, so these words are the most likely to reveal a wrong guess.
     let suspects =
         words().filter(|word| word.to_lowercase().contains(['ø', 'þ', 'ð', 'ý', 'æ', 'ì', 'õ', 'û']));
     let mut shown = Vec::new();

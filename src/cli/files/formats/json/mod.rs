@@ -80,7 +80,8 @@ pub(crate) fn plan(sample: &Sample<'_>, choices: &Choices) -> io::Result<Json> {
     }
     let is_one_of_several = rest.is_some_and(|rest| !rest.trim_ascii().is_empty());
     let is_record = fields.has_key(&first) && (is_one_of_several || first.len() <= RECORD_FIELDS_MAX);
-    // The first line may be a malformed one. Indented lines are parts of something larger.
+    // The file has one object per line if any line is a whole record. Later lines are tried too, because the first may
+    // be malformed. Indented lines are skipped, since they are nested in a larger document.
     let lines = sample
         .lines()
         .enumerate()
