@@ -42,12 +42,14 @@ pub struct MemoryFigures {
     pub pressure: Pressure,
 }
 
-/// What the buffers of a node's clients may take until the next reading of its memory.
+/// How much memory the connection buffers of a node's clients may take. It holds until the node measures its memory use
+/// again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Allowance {
-    /// The budget by which they are capped.
+    /// The memory budget from which the caps on those buffers are computed. It shrinks under memory pressure.
     pub buffers: Budget,
-    /// The bytes of unread replies up to which a client that reads is not closed, whatever the cap.
+    /// A client that is still reading its replies is not disconnected while at most this many bytes of them are unread,
+    /// even if that exceeds the cap that follows from `buffers`.
     pub readers_bytes: u64,
 }
 

@@ -91,7 +91,7 @@ mutants! {
     EvictOneAlone,
     /// A new node gets sectors although it and their owners do not hear each other.
     JoinUnheard,
-    /// A new node gets sectors of which an owner is away.
+    /// Copies are moved to a joining node even in sectors that have an unreachable owner, and so have no copy to spare.
     JoinBesideAbsent,
     /// The moves to a new node go on although it has become unreachable.
     KeepStalledJoin,
@@ -99,7 +99,8 @@ mutants! {
     JoinWithoutDisk,
     /// An empty node at a dead member's address joins beside it, and does not take its place.
     IgnoreSuccessor,
-    /// An empty node takes a dead member's place although the old directory may have the last copy of a write.
+    /// A node with an empty disk replaces a dead member, although the dead member's data directory may hold the last
+    /// copy of an acknowledged write.
     SucceedLastCopy,
     /// A fallback counts toward a strict quorum.
     CountFallbackInStrict,
@@ -168,9 +169,11 @@ mutants! {
     IgnoreSyncFailed,
     /// The on-disk marker of a clean shutdown stays when the node runs again, and so hides a later power loss.
     KeepStopMark,
-    /// A start that is killed before it has read the log makes the next one doubt all unsynced writes.
+    /// If a node is killed during startup, before it has read its log, its next start assumes that all unsynced writes
+    /// may be lost, although the machine has not lost power.
     DoubtKilledStart,
-    /// Recovery cuts a tail that has a hole before the doubt about unsynced writes is durable.
+    /// Recovery truncates the end of the log at a gap before it has durably recorded that unsynced writes may be lost.
+    /// A crash in between then hides the loss.
     CutBeforeDoubt,
     /// A node takes an access list that is older than its own.
     TakeOlderList,
@@ -200,7 +203,8 @@ mutants! {
     /// A restarted manager learns the other managers' Paxos promises, but ignores the proposals that they have
     /// accepted.
     RollCallWithoutVote,
-    /// A leader of the managers shows its promise and vote before it has synced them.
+    /// The leader of the managers reports its own Paxos promise and vote in heartbeats before it has synced them to
+    /// disk.
     OwnVoteLast,
     /// A manager started from an old copy of its directory goes on although the nodes' table names a later set of
     /// managers.
@@ -209,9 +213,10 @@ mutants! {
     RetireBeforeHandover,
     /// A node stays connected to a manager that does not answer.
     StayWithSilentManager,
-    /// A node's certificate is enough for a link between managers.
+    /// A manager accepts a link from another manager that shows only a storage node's certificate, and not a manager's.
     MemberVotes,
-    /// A standing invitation revokes the certificate of a node that is connected to the manager.
+    /// A node that applies with a standing (reusable) invitation replaces the earlier node of the same name, whose
+    /// certificate is revoked, although that earlier node is still connected to the manager.
     RevokeConnectedNode,
     /// The manager adopts an access list that a node offers, even after every member has shown that it has no newer
     /// one.
@@ -277,7 +282,8 @@ mutants! {
     TrustOwnClock,
     /// A node starts every request, even one that has already waited too long to be admitted.
     AdmitAll,
-    /// The first request on a connection is assumed not to have waited.
+    /// Admission control assumes that the first request on a connection has not waited in the socket, instead of
+    /// estimating its wait from the send time in the handshake.
     FirstIsFresh,
     /// An acknowledgement counts for other batches too, as if no message could be lost.
     CumulativeAck,
@@ -305,14 +311,16 @@ mutants! {
     OwnVoteBeforeDurable,
     /// A leader answers a read without asking a majority whether it is still the leader.
     ReadWithoutConfirm,
-    /// Owners confirm a batch of strong gets although they have promised different terms.
+    /// An owner confirms a batch of reads of strong keys because its copies equal the coordinator's, although the two
+    /// nodes have promised different terms.
     ConfirmAcrossTerms,
     /// A leader confirms another node's read of a strong key while a write of that key is still being voted on.
     ConfirmInFlight,
-    /// After the loss of most copies, a leader derives its term from the terms that the remaining owners remember.
+    /// After most copies of a shard are lost, a new leader counts its term up from those that the remaining owners
+    /// remember, instead of deriving it from the clock. Writes of a higher, forgotten term can then outrank new ones.
     CountOnAfterLoss,
-    /// The leader of a `sync` shard continues, and reports no loss, although the owners that are sure to have kept
-    /// their data are no majority.
+    /// The leader of a shard with durability `sync` goes on serving it, and reports no data loss, although fewer than a
+    /// majority of its owners are sure to have kept their data.
     GoOnAfterLoss,
     /// The manager evicts most holders of a strong shard, and records no loss.
     EvictWithoutLoss,
@@ -411,7 +419,8 @@ mutants! {
     RelocateByOldOwners,
     /// A change of a keyspace's placement ends although nothing has been streamed.
     RelocateWithoutStream,
-    /// When a sector moves, the keyspaces whose home it is are streamed only as far as their keys lie in that sector.
+    /// A keyspace that is kept together stores all its keys on the owners of one sector, its home. When that sector
+    /// moves, only the keys that hash to it are streamed, and the keyspace's other keys are left behind.
     MoveHomeAlone,
     /// A request in flight keeps its quorum when the number of copies changes.
     KeepQuorumOverResize,
@@ -419,7 +428,8 @@ mutants! {
     ResizeWithoutOwner,
     /// The table that makes a keyspace `sync` is stored before the log is synced, so earlier writes may be lost.
     TableBeforeSync,
-    /// A node that has lost power and its table trusts its copy, if the manager's table says `sync` by then.
+    /// A node that has lost its unsynced writes and its routing table goes on voting in a keyspace whose durability has
+    /// since been changed to `sync`. It cannot know whether it had synced that keyspace's writes before the loss.
     TrustLaterDurability,
     /// A change to `sync` is reported as done before every owner has stored its table.
     SyncedWithoutOwner,
@@ -483,9 +493,11 @@ mutants! {
     TrustListing,
     /// A tombstone hides its key from a listing, although it may be on a minority.
     TrustTombstones,
-    /// A listing trusts equal copies, although a repair may have made them equal after a later term began.
+    /// A key listing trusts copies because they are equal, without checking that their owners have accepted them in the
+    /// latest term. Anti-entropy may have made stale copies equal after that term began.
     ListAcrossTerms,
-    /// After a change of leader, a listing has every key read and so written again, and waits for no checkpoint.
+    /// After a change of leader, a key listing does not wait for the owners to accept whole shards (a checkpoint).
+    /// Instead it has every key read, and each such read costs a replicated write.
     ListBeforeCheckpoint,
     /// A listing trusts copies that are not durable yet.
     ListBeforeDurable,
@@ -501,7 +513,8 @@ mutants! {
     DownByRumour,
     /// A node does not notify the others when it has found a peer to be down.
     KeepVerdict,
-    /// A node that has lost its neighbours goes on taking distant peers to be up.
+    /// A node of a large cluster that has lost contact with its neighbours goes on assuming that the other, distant
+    /// peers are up, and does not probe them. Being cut off, it would hear no report of their failure.
     PresumeWhenCutOff,
     /// Each node of a large cluster derives the cluster's time from its own neighbours' clocks, so nodes may disagree
     /// on it.
@@ -549,7 +562,8 @@ mutants! {
     EvictPinned,
     /// A keyspace over its size cap accepts writes however far its evictions lag behind.
     BoundByHandAlone,
-    /// An owner at the last stage of memory pressure votes for no value, not even for what a pop leaves.
+    /// An owner at the highest stage of memory pressure refuses every write of a value, even to a key that it already
+    /// holds. A pop such as LPOP, which would shrink a collection, then fails too.
     RefusePopsWithoutMemory,
     /// A node restored from a snapshot uses the snapshot's outdated routing table to decide that it has caught up with
     /// a peer.
@@ -593,7 +607,8 @@ mutants! {
     TakePostTwice,
     /// A node keeps its subscribers although another has dropped messages for it.
     IgnoreDroppedMessages,
-    /// A subscriber is kept although a node has learnt of it late, and has withheld messages.
+    /// A pub/sub subscriber stays connected although it may have missed messages: another node learnt of its
+    /// subscription late, and did not forward them.
     TrustLateInterest,
     /// A node that has left the cluster keeps its subscribers, publishers and watchers.
     ListenAfterLeaving,
@@ -706,7 +721,9 @@ mutants! {
     CompleteBeforeStrays,
     /// A mirror does not watch its copy for writes by other clients.
     TrustCopy,
-    /// A mirror does not restart its watch of the source after a repair has read a key directly.
+    /// A mirror does not restart its watch of the source after it has repaired a key by reading it directly. The watch
+    /// drops an event that equals the last one it sent for that key, so the copy can keep the value that the repair
+    /// read.
     RepairInOldWatch,
     /// A mirror does not check whether its source is itself a copy of its target, which would form a cycle.
     MirrorInRing,

@@ -10,7 +10,8 @@ use gtstore_protocol::types::{ConnId, Instant, RequestId};
 use gtstore_protocol::wire::activity::{ActivityReply, Ask, ClientGroup, Mirroring, Origin, Told};
 use gtstore_protocol::wire::client::ClientReply;
 
-/// The activity recorder and its timers. The timers need no poll deadline, because a node has frequent turns anyway.
+/// The activity recorder and its timers. The timers do not set the event loop's poll timeout, because a node's loop
+/// wakes up often enough anyway.
 #[derive(Default)]
 pub(crate) struct Activity {
     recorder: Recorder,

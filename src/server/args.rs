@@ -125,7 +125,8 @@ pub fn addr_list(text: &str) -> Result<Vec<String>, String> {
 /// The path begins with `~`, and the home directory is not known.
 pub(crate) fn resolve_path(base: &Path, path: &Path) -> Result<PathBuf, String> {
     let literal = base.join(path);
-    // 0.2.0 took `~` for the name of a directory. A server that has its data there must find it after an upgrade.
+    // Release 0.2.0 did not expand `~`, and used a directory that is literally named `~`. If that path exists, keep
+    // using it, so that an upgraded server still finds its data.
     let Some(rest) = path.strip_prefix("~").ok().filter(|_| is_absent(&literal)) else { return Ok(literal) };
     let home = std::env::home_dir().filter(|home| home.is_absolute());
     home.map(|home| home.join(rest)).ok_or_else(|| {

@@ -94,8 +94,8 @@ struct Watch {
     from: WatchFrom,
     is_wanted: bool,
     due: Option<Instant>,
-    /// Whether the next `Synced` is passed on. Each node sends one after a reconnect, but the caller gets it only after
-    /// the start and after a reset.
+    /// Whether the next `Synced` event, which says that the watch has caught up, is passed on to the caller. A node
+    /// sends one after every reconnect, but the caller gets one only after the watch's start and after a `Reset`.
     owes_sync: bool,
 }
 

@@ -5,7 +5,7 @@ pub const ROWS_MAX: usize = 256;
 /// The default threshold for slow requests in microseconds, as in Redis.
 pub const SLOW_US: u64 = 10_000;
 /// Most slow requests that a node records per second for each client protocol. Beyond that, it records only a request
-/// that is twice as slow as all of those.
+/// that is twice as slow as all of those already recorded in that second.
 pub const SLOW_PER_SECOND: u32 = 10;
 /// Most slow requests that a node keeps.
 pub const SLOW_KEPT_MAX: usize = 128;
@@ -41,10 +41,11 @@ pub const MIRRORS_MAX: usize = 64;
 pub const MIRROR_KEPT_MS: u64 = 24 * 3_600_000;
 /// The time between a mirror's reports, in milliseconds.
 pub const MIRROR_REPORT_MS: u64 = 2000;
-/// Most bytes of an erasure's report in one message. A receipt takes about 70 bytes for each key, so a large one
-/// travels in pieces.
+/// Most bytes of an erasure's report in one message. The report of a finished erasure has a receipt with about 70 bytes
+/// for each erased key, so a large report is sent in several messages.
 pub const ERASURE_REPORT_BYTES_MAX: usize = 1 << 20;
-/// Most bytes of a ticket's encrypted login. The longest name and password take under 1 KiB in a header.
+/// Most bytes of the encrypted `Authorization` header that a ticket (a session token of the web console) stands for.
+/// With the longest user name and password, that header takes under 1 KiB.
 pub const SEALED_LOGIN_BYTES_MAX: usize = 2048;
 /// Most bytes of a request for `/v1/access/` that a node passes to a manager, and of its response. That fits a frame.
 pub const RELAYED_BYTES_MAX: usize = 1 << 20;

@@ -1,6 +1,7 @@
 //! The caps and intervals of a backup that nodes and the command line share, each with its reason.
 
-/// Most backups that a node takes part in at once. Each may keep a second index entry for every strong key.
+/// Most backups that a node takes part in at once. The cap bounds memory: each backup's snapshot keeps the old index
+/// entry of every strong key that is overwritten while the backup runs.
 pub const BACKUPS_MAX: usize = 4;
 /// Longest time for which a backup may delay strong requests, in milliseconds: half of a request's default timeout.
 pub const HOLD_MS_MAX: u32 = 1000;

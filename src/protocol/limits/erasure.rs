@@ -15,9 +15,10 @@ pub const PREFIXES_MAX: usize = 64;
 pub const LIVE_KEYS_MAX: usize = 500;
 /// Most reads or deletes that an erasure has in flight, as for any batch of the blocking client.
 pub const CALLS_AT_ONCE: usize = 256;
-/// The polling intervals in milliseconds: for the progress of a search, and for that of a rewrite.
+/// How often an erasure asks the nodes for their progress, in milliseconds: while they search for the keys to erase,
+/// and while they rewrite their logs to remove those keys from disk.
 pub const POLL_MS: (u64, u64) = (20, 200);
-/// The shortest and the longest pause between two searches, in milliseconds.
+/// The shortest and the longest pause between two searches of the nodes for copies of the erased keys, in milliseconds.
 pub const REST_MS: (u64, u64) = (200, 5000);
 /// How long a node may be silent or blocked before the erasure fails, in milliseconds. A restart usually takes less.
 pub const TROUBLE_MS: u64 = 5000;

@@ -3,8 +3,8 @@
 /// If a liveness check is this late, in milliseconds, the node assumes that it was stalled itself and could not
 /// hear its peers.
 pub const STALL_MS: u64 = 300;
-/// Up to this many members, every node keeps connections to all others. In a larger cluster it keeps them only to some
-/// neighbours, which below this size would save little.
+/// In a cluster of up to this many members, every node keeps connections to all others. In a larger cluster it keeps
+/// them only to some neighbours. Doing that in a small cluster would save few connections.
 pub const MESH_MEMBERS_MAX: usize = 16;
 
 /// How often a node reports to the manager, in milliseconds.

@@ -150,7 +150,8 @@ pub const HTTP_BODY_BYTES_MAX: usize = 2 << 20;
 pub const HTTP_BYTES_MAX: usize = 128 << 20;
 /// The memory budget from which a node's caps on buffers have their full size. Below it they shrink in proportion.
 pub const BUDGET_BYTES_AMPLE: u64 = 4 << 30;
-/// The least that a small memory budget leaves of a cap on buffers: two HTTP bodies, or four values of 1 MiB.
+/// The smallest size, in bytes, to which a small memory budget can shrink a cap on buffers. It still holds two HTTP
+/// bodies of the largest size, or four values of 1 MiB.
 pub const CAP_BYTES_MIN: usize = 4 << 20;
 /// One script or reply takes at most the memory budget divided by this number, because a few may be built at once.
 pub const REQUEST_BUDGET_PART: u64 = 16;
@@ -264,12 +265,14 @@ pub const STEP_BYTES_MAX: usize = 256 << 20;
 /// Largest frame (write set) once the cluster is upgraded to level 11, in bytes. From that level on, one Redis command,
 /// MULTI or script may change up to [`STEP_BYTES_MAX`] bytes.
 pub const LONG_FRAME_BYTES_MAX: usize = STEP_BYTES_MAX + STRONG_FRAME_BYTES_MAX;
-/// Body cap of a message between nodes that carries such a write set, or the replies of such a step.
+/// The largest body, in bytes, of a message between nodes that carries a write set of up to `LONG_FRAME_BYTES_MAX`, or
+/// the replies of the Redis command, MULTI or script that made it.
 pub const LONG_BODY_BYTES_MAX: usize = STEP_BYTES_MAX + PEER_BODY_BYTES_MAX;
-/// How long a long step may keep its owners from answering, in milliseconds, before they count as silent.
+/// How long a very large or slow Redis command, MULTI or script (a long step) may keep the owners of its keys from
+/// answering, in milliseconds. Until then, other nodes do not take their silence for a failure.
 pub const LONG_STEP_MS: u64 = 10_000;
-/// With this many bytes of proposals, or of forwarded Redis commands, in flight, further large ones wait. The largest
-/// frame must still fit on the link.
+/// While this many bytes of proposals, or of forwarded Redis commands, are in flight, further large ones must wait. The
+/// cap leaves enough room in a link's queue (`LINK_BYTES_MAX`) for one more message of `PEER_BODY_BYTES_MAX`.
 pub const LARGE_IN_FLIGHT_BYTES_MAX: usize = LINK_BYTES_MAX / 4;
 const _: () = assert!(LARGE_IN_FLIGHT_BYTES_MAX + PEER_BODY_BYTES_MAX < LINK_BYTES_MAX);
 /// Most frames (write sets) that one message lists: more than a leader can have requests in flight.

@@ -177,9 +177,10 @@ pub fn enact(table: &Table, heat: &[u64], away: &BTreeSet<NodeId>) -> Result<Tab
     Ok(next)
 }
 
-/// Whether the staged changes only replace nodes that are evicted already, by nodes that have joined. The manager may
-/// have been quicker than the operator, and its rebuild keeps raising the epoch. Such a plan decides nothing, so it is
-/// applied whichever epoch was reviewed.
+/// Whether every staged change replaces a node that is already evicted, and any replacement that it names has already
+/// joined. That happens if the manager evicted the node before the operator did. The rebuild then keeps raising the
+/// epoch, so the epoch that the operator reviewed is soon outdated. Such changes decide nothing new, so they are
+/// applied without comparing epochs.
 #[doc(hidden)]
 #[must_use]
 pub fn repeats_evictions(table: &Table) -> bool {

@@ -54,11 +54,12 @@ pub enum Ask {
         id: u128,
         from: u32,
     },
-    /// Take over a login of the web console that is in use at another server. Needs level 11.
+    /// Accept a ticket (a session token of the web console) that is in use at another server, so that it is valid here
+    /// too. Needs protocol level 11.
     OpenTicket(SharedTicket),
     /// End a login of the web console. Needs level 11.
     CloseTicket(TicketId),
-    /// A login of the web console that the asking server lacks. Needs level 11.
+    /// Get a ticket (a session token of the web console) that the asking server does not know. Needs protocol level 11.
     FindTicket(TicketId),
     /// Answer a request for `/v1/access/` that a node has received. Only a manager does. Needs level 11.
     Access(RelayedRequest),
@@ -76,7 +77,8 @@ impl std::fmt::Debug for RelayedRequest {
     }
 }
 
-/// What a server keeps of the text of a ticket, which is a login of the web console.
+/// Identifies a ticket, which is a session token of the web console. Servers store this instead of the token's secret
+/// text.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct TicketId {
     /// A random number that identifies the process that has issued the ticket.
@@ -91,9 +93,10 @@ pub struct SharedTicket {
     pub id: TicketId,
     /// The id of the ticket's user. It grants nothing.
     pub user: u128,
-    /// The salt of that user's password at the login, or 0. It tells that password from a later one of the same text.
+    /// The salt of the user's password hash at the time of the login, or 0. Setting a password draws a new salt, so
+    /// this shows that the password was set again even if its text is the same.
     pub salt: u128,
-    /// How long the ticket lasts at most.
+    /// The longest time for which the ticket is still valid, in milliseconds.
     pub left_ms: u64,
     /// The login that the ticket stands for, encrypted with the ticket's text.
     pub sealed: Bytes,

@@ -23,8 +23,9 @@ use bytes::Bytes;
 
 /// The name under which an invitation for several nodes is listed.
 pub const SHARED_NAME: &str = "nodes";
-/// The start of the entry in a standing invitation's hosts that holds its pattern. No host name begins with it. The
-/// pattern is kept there so that the records keep the layout that released clients read.
+/// The prefix that marks an entry of an invitation's `hosts` as a pattern for node names. No host name begins with it.
+/// Only a standing invitation, which nodes may use again, has such a pattern. It is stored in `hosts` instead of in a
+/// new field, so that released clients can still decode the record.
 const PATTERN_MARK: char = '=';
 
 /// The messages of an applicant's connection.
@@ -160,7 +161,7 @@ pub enum CertsRequest {
         terms: Terms,
         /// How long the invitation is valid, in milliseconds.
         within_ms: u64,
-        /// How many names may have a certificate from it at a time.
+        /// How many differently named nodes may hold a certificate from this invitation at the same time.
         count: u16,
     },
 }
@@ -172,7 +173,8 @@ pub struct CertsReply {
     pub authority: Option<Fingerprint>,
     /// The users and servers that have been issued certificates, and are not revoked.
     pub issued: Vec<Issued>,
-    /// The invitations that can still be used. A standing one also has the records of its places that are taken.
+    /// The invitations that can still be used. A standing (reusable) invitation has one record for each node that it
+    /// may admit, and all of them are listed, including those that a node has already used.
     pub invited: Vec<Invited>,
     pub revoked: Vec<Revoked>,
 }

@@ -26,7 +26,8 @@ pub const VERSIONS: (u16, u16) = (1, 1);
 const SERVER_VERSIONS: (u16, u16) = (Level::OLDEST.0, Level::NEWEST.0);
 /// The bit of `capabilities` for reading [packs](super::pack).
 pub const PACKS: u64 = 1;
-/// The bit of `capabilities` by which a client inside a server asks for the addresses that nodes use among themselves.
+/// The bit of `capabilities` that marks a client that runs inside a server process, such as the HTTP gateway's. It is
+/// given the addresses that nodes use among themselves, instead of those that they advertise to clients.
 pub const INSIDE: u64 = 2;
 /// The bit of `capabilities` for writes whose `ttl_ms` encodes an absolute expiry time. A server without it would read
 /// that as a TTL that practically never ends.
@@ -192,7 +193,7 @@ impl Role {
 }
 
 impl Hello {
-    /// Whether the dialer is a client inside a server.
+    /// Whether the dialer is a client that runs inside a server process, such as the HTTP gateway's.
     #[must_use]
     pub fn is_inside(&self) -> bool {
         self.capabilities & INSIDE != 0

@@ -109,7 +109,8 @@ fn read_states(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError
     if is_valid { Ok(()) } else { Err(DecodeError::Invalid("states")) }
 }
 
-/// A home may be that of a draining keyspace, which the table does not list at this point.
+/// Checks the decoded home sectors of the keyspaces that are kept together on one set of owners. A keyspace in
+/// `homes.now` need not be in `keyspaces`: it may be deleted but still draining, and such keyspaces are decoded later.
 fn are_homes_valid(Table { homes, sectors, keyspaces, resize, .. }: &Table) -> bool {
     let is_steady = |id| keyspaces.contains_key(id) && !resize.next.contains_key(id);
     !homes.is_empty()

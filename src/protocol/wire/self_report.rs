@@ -31,19 +31,20 @@ pub struct SelfReport {
     pub condition: Condition,
     /// The node's memory; `None` if the node or the program that asks is of release 0.2.0 or older.
     pub memory: Option<MemoryFigures>,
-    /// The recent refusals by limits at the node's Redis port; `None` if there are none. They are sent only behind
-    /// `memory`.
+    /// The Redis commands that the node has recently refused for exceeding a limit; `None` if there are none. This
+    /// field follows `memory` in the encoding, so it can be sent only if `memory` is sent too.
     pub redis_refusals: Option<Vec<RedisRefusal>>,
 }
 
-/// The latest Redis command that one family of limits has refused.
+/// The latest Redis command that was refused for exceeding one kind of limit.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RedisRefusal {
-    /// The family's name, as in the metric.
+    /// The name of that kind of limit, as it appears in the metric that counts refusals.
     pub limit: String,
-    /// How many commands it has refused since its last long pause.
+    /// How many commands this limit has refused recently. The count restarts after `REDIS_REFUSALS_KEPT_MS` without a
+    /// refusal.
     pub count: u64,
-    /// How long ago it has refused this one, in milliseconds.
+    /// How long ago this command was refused, in milliseconds.
     pub age_ms: u64,
     /// The command's name; empty if the request was too large to be read.
     pub command: String,
@@ -53,7 +54,8 @@ pub struct RedisRefusal {
     pub error: String,
 }
 
-/// More families of limits than there are.
+/// The most entries that a decoder accepts in `redis_refusals`. There is one for each kind of limit, and there are
+/// fewer kinds than this.
 const REFUSALS_MAX: usize = 32;
 type Text = Clipped<256>;
 

@@ -87,8 +87,8 @@ impl Authority {
         }
         let terms = &grant.terms;
         let member_name = terms.is_member.then(|| MEMBER_NAME.to_owned());
-        // The order matters: names before the member name were requested by the server itself. See
-        // `Certificate::own_hosts`.
+        // The order of the names matters. Those before `MEMBER_NAME` were requested by the server itself, and those
+        // after it were set by an administrator. `Certificate::own_hosts` tells them apart by that position.
         let names: Vec<String> =
             grant.own_hosts.iter().chain(&member_name).chain(&terms.hosts).cloned().collect();
         let mut params = CertificateParams::new(names).map_err(not_signed)?;

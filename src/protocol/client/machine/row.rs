@@ -123,7 +123,7 @@ pub(crate) struct Row {
     pub(crate) deadline: Instant,
     /// The timeout in milliseconds. It starts again whenever a transient failure restarts the call.
     pub(crate) ttl_ms: u32,
-    /// Until this time, a transient failure restarts the call.
+    /// Until this time, a transient failure restarts the call with a fresh timeout instead of ending it with an error.
     pub(crate) insists_until: Instant,
     /// True for a put that must lose against every other write of its key.
     pub(crate) yields: bool,
@@ -137,7 +137,8 @@ pub(crate) struct Row {
     pub(crate) wake: Instant,
     /// Retries after refusals.
     pub(crate) retries: u8,
-    /// True once the call has used its one retry outside the budget, which follows a `NoQuorum` refusal.
+    /// True once the call has been retried at another node after a `NoQuorum` refusal. Each call gets one such retry
+    /// that is not charged to the client's retry budget.
     pub(crate) is_rerouted: bool,
     /// The number of attempts that were sent. Those that a manager refused for lack of a leader are not counted.
     pub(crate) attempts: u8,
@@ -221,8 +222,8 @@ impl Row {
         !matches!(request, ClientRequest::Status | ClientRequest::Table { .. })
     }
 
-    /// Whether the call is a cluster command that has been sent. It must not go to another manager, which would refuse
-    /// the repeat of a command that is already done.
+    /// Whether the call is a command that changes the cluster, and has already been sent. It must not be sent again to
+    /// another manager: if the first attempt was carried out, that manager would refuse the repeat.
     pub(crate) fn is_unrepeatable(&self) -> bool {
         let Job::Ask { request: ClientRequest::Cluster(command), .. } = &self.job else { return false };
         self.attempts > 0 && *command != ClusterCommand::Plan

@@ -56,8 +56,9 @@ impl Client {
         }
     }
 
-    /// Whether the call is a strong write that may have been applied. Repeating it reveals the outcome safely, so it is
-    /// repeated until its deadline rather than reported as unknown.
+    /// Whether the call is a write to a strong keyspace that may have been applied. Such a write is applied at most
+    /// once, and a repeat returns its result. The client therefore repeats it until its deadline, instead of reporting
+    /// an unknown outcome.
     pub(super) fn is_in_doubt(&self, row: &Row) -> bool {
         matches!(row.job, Job::Write { applied: Applied::Maybe, .. }) && self.is_strong_write(row)
     }

@@ -24,8 +24,9 @@ impl Table {
             && self.revisions.get(&id).is_some_and(|it| it.was_unsynced)
     }
 
-    /// Prepares this table for another durability of a strong keyspace. All terms end, so the votes of a majority are
-    /// never of different durabilities, and a node with an older table cannot choose a transaction's record by it.
+    /// Prepares this table for a change of a strong keyspace's durability, by raising every sector's `conf_epoch`. That
+    /// ends all leaders' terms, so no majority mixes votes cast under the old and the new durability. It also keeps a
+    /// node with an older table from using the old durability to choose where a transaction's record is stored.
     pub(super) fn begin_durability(&mut self) -> Result<(), KeyspaceError> {
         let feature = "changing the durability of a strong keyspace";
         self.level.permit(Level::ELEVEN, feature).map_err(KeyspaceError::NotNow)?;

@@ -159,7 +159,8 @@ impl Table {
         }
     }
 
-    /// Whether a loss of a shard with this home was recorded in the table's current epoch.
+    /// Whether the table's current epoch has recorded the loss of a shard that is stored by this sector's owners. That
+    /// includes every shard of a keyspace that is kept together with this sector as its home.
     pub(in crate::ring) fn has_new_loss(&self, sector: SectorId) -> bool {
         self.losses
             .iter()

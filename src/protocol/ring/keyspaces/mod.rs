@@ -199,7 +199,8 @@ impl Table {
                     let text = format!("keyspace {name:?} exists; delete or rename that one first");
                     return Err(KeyspaceError::Exists(text));
                 }
-                // An order that was meant for the old name must not reach the keyspace under its new one.
+                // A rename lifts the keyspace's seal (its stop on writes). A delayed flush or delete that was requested
+                // under the old name is then refused, and cannot hit the keyspace under its new name.
                 if *name != before.name {
                     self.lift_seal(id);
                 }
@@ -338,8 +339,8 @@ impl Table {
         })
     }
 
-    /// The result of an edit whose keyspace is gone. A deletion counts as a repeat, unless a flush has replaced the
-    /// keyspace: its name then still exists.
+    /// The result of an edit of a keyspace that no longer exists. Deleting it again succeeds, as a harmless repeat. The
+    /// exception is a keyspace that a flush has replaced by an empty one: its name still exists, so the deletion fails.
     fn edit_gone(&self, id: KeyspaceId, edit: &Edit) -> Result<(), KeyspaceError> {
         let origin = if let Edit::DeleteSealed { origin, .. } = edit { *origin } else { self.origin_of(id) };
         let is_replaced =

@@ -108,16 +108,16 @@ impl Table {
         (first..=u16::MAX).take(count).map(move |sector| (id, SectorId(sector)))
     }
 
-    /// Keeps a new keyspace together from the start, if possible on nodes that are not `away`. No node may have seen a
-    /// table with that keyspace.
+    /// Gives a new keyspace a home sector, whose owners then store all its keys. Sectors without owners that are `away`
+    /// are preferred. No data is moved, so call this before any node has seen a table with that keyspace.
     pub fn give_home(&mut self, id: KeyspaceId, away: &BTreeSet<NodeId>) {
         if self.level >= Level::ELEVEN {
             self.homes.now.insert(id, self.choose_home(id, away));
         }
     }
 
-    /// Cancels the relocations for which `is_meant` is true. This is safe because a moving slot has counted only
-    /// together with its old node.
+    /// Cancels the relocations for which `is_meant` is true. No acknowledged write is lost, because a moving copy has
+    /// counted toward a quorum only if its old node stored the write too.
     pub fn cancel_relocations(&mut self, is_meant: impl Fn(KeyspaceId) -> bool) {
         if self.homes.next.extract_if(.., |&id, _| is_meant(id)).count() > 0 {
             self.reconfigure();
@@ -191,8 +191,9 @@ impl Table {
         };
     }
 
-    /// The slots by which the holders of `now` hand over to those of `next`. The nodes that go are paired with those
-    /// that come in the order of their ids, so that sectors with the same owners get the same pairs.
+    /// The slots of a shard while it moves from the owners in `now` to those in `next`. A node that is in both keeps a
+    /// settled slot. Each departing node is paired with an arriving one in a moving slot. The pairs are made in the
+    /// order of node ids, so that sectors with the same owners get the same pairs.
     fn paired(&self, now: &[Slot], next: &[Slot]) -> Vec<Slot> {
         let [now_set, next_set] =
             [now, next].map(|slots| BTreeSet::from_iter(slots.iter().map(Slot::holder)));
@@ -205,8 +206,10 @@ impl Table {
         now.iter().map(Slot::holder).map(slot_of).collect()
     }
 
-    /// The sector whose owners have the fewest keyspaces that are together, for their weight. Owners that are away or
-    /// going come last. Among equals, the sector with the fewest such keyspaces wins, so that they move separately.
+    /// Chooses the home sector of a keyspace that is kept together: the sector whose owners store the fewest such
+    /// keyspaces relative to their weight. Sectors that are moving, or whose owners are unreachable or leaving, are
+    /// chosen last. A tie goes to the sector that is home to the fewest keyspaces, so that keyspaces can later move one
+    /// at a time.
     fn choose_home(&self, id: KeyspaceId, away: &BTreeSet<NodeId>) -> SectorId {
         let mut homes = self.homes.now.clone();
         homes.extend(self.homes.next.iter().filter_map(|(&other, &home)| Some((other, home?))));

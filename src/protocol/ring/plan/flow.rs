@@ -16,7 +16,7 @@ pub(super) struct Flow {
     prices: Vec<i64>,
 }
 
-/// A vertex with which a path can go on. The lowest preference is tried first.
+/// A candidate for the next vertex of an augmenting path. The one with the lowest `preference` is tried first.
 struct Choice {
     to: usize,
     preference: i64,

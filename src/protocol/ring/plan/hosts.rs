@@ -25,8 +25,9 @@ pub(super) fn shared_hosts(table: &Table) -> BTreeMap<NodeId, usize> {
 }
 
 impl Draft {
-    /// Sets the cap of each sector that has pinned copies. It is lower than the usual one if an owner's host is away,
-    /// and higher if running moves bar the nodes that it would need.
+    /// Recomputes how many copies of a sector one host may hold, for each sector with copies that cannot move now
+    /// (pinned copies). The cap may be lower than usual if an owner's host is unreachable, since that host keeps its
+    /// copies. It may be higher if running moves rule out nodes that the usual cap would need.
     pub(super) fn cap_hosts(&mut self) {
         for sector in 0..self.sectors.len() {
             if self.sectors[sector].iter().any(|place| place.pinned) {
@@ -35,8 +36,8 @@ impl Draft {
         }
     }
 
-    /// The lowest cap under which a sector can get N owners, of which at most `repeats_max` repeat a zone. The pinned
-    /// ones of `places` stay, even above the cap.
+    /// The lowest cap on copies per host under which a sector can get N owners, of which at most `repeats_max` are in
+    /// the same zone as an earlier owner. The pinned copies in `places` keep their owners, even if they exceed the cap.
     pub(super) fn lowest_cap(&self, places: &[Place], repeats_max: usize) -> usize {
         if self.nodes.iter().all(|node| node.host.is_none()) {
             return self.n;
@@ -45,7 +46,8 @@ impl Draft {
         let barred: Vec<_> = frozen.flat_map(|slot| slot.nodes()).collect();
         let is_enough = |&cap: &usize| {
             let mut owners: Vec<_> = places.iter().filter(|it| it.pinned).map(|it| it.owner).collect();
-            // Nodes in a further zone are taken first, which gives the fewest repeats.
+            // The first pass takes only nodes in zones that have no owner yet, so that as few owners as possible share
+            // a zone.
             for may_repeat in [false, true] {
                 for (at, node) in self.nodes[..self.eligible].iter().enumerate() {
                     if owners.len() >= self.n {

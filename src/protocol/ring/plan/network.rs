@@ -82,15 +82,15 @@ pub(super) struct Network {
     zone_of: Vec<Option<usize>>,
     /// For each node, its index in `hosts`; `None` if the node is alone on its host.
     host_of: Vec<Option<usize>>,
-    /// What is in each zone that has more than one node.
+    /// The nodes and shared hosts of each zone that has more than one node.
     zones: Vec<Group>,
-    /// What is in none of those zones.
+    /// The nodes and shared hosts that are in none of the zones in `zones`. A sector's arcs lead to them directly.
     alone: Group,
     /// The eligible members of each host that has more than one node.
     hosts: Vec<Vec<usize>>,
 }
 
-/// The vertices that follow a zone or a sector.
+/// The nodes and shared hosts to which the arcs from one zone vertex, or directly from a sector vertex, can lead.
 #[derive(Clone, Default)]
 struct Group {
     /// Eligible members that are alone on their hosts.
@@ -264,7 +264,7 @@ impl Network {
         self.zone_of[node].map_or(Vertex::Sector(sector), |zone| Vertex::Zone(sector, zone))
     }
 
-    /// Adds the arcs to those of a group's nodes and hosts that can take a further copy of a sector.
+    /// Adds an arc to each node and each shared host of `group` that can take another copy of `sector`.
     fn enter(&self, sector: usize, group: &Group, add: &mut impl FnMut(Vertex, i64)) {
         let site = &self.sites[sector];
         for &node in group.nodes.iter().filter(|&&node| site.takes(node)) {

@@ -120,8 +120,8 @@ impl Draft {
     }
 }
 
-/// The swaps that led to a node, last first. Their sectors are distinct, since a different node holds the position
-/// in each.
+/// The chain of swaps by which the search reached `node`, last swap first. No two of them are in the same sector,
+/// because each takes the position from a different node, and a sector has only one node at that position.
 fn chain_to(mut node: usize, reached: &[Option<Option<Trade>>]) -> Vec<Trade> {
     let mut chain = Vec::new();
     while let Some(Some(Some(trade))) = reached.get(node) {

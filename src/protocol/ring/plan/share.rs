@@ -45,7 +45,8 @@ pub(super) fn shares(total: usize, parts: &[Part]) -> Vec<(usize, usize)> {
     }
 }
 
-/// The quotient rounded down and up. It is no greater than a count of slots.
+/// Returns `claim / weight`, rounded down and rounded up. The quotient is at most a number of slots, so it fits in a
+/// `usize`.
 fn divide(claim: u128, weight: u128) -> (usize, usize) {
     let whole = |count: u128| usize::try_from(count).unwrap_or(usize::MAX);
     (whole(claim / weight), whole(claim.div_ceil(weight)))

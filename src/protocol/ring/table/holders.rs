@@ -32,7 +32,8 @@ impl Eq for Holders {}
 impl Table {
     /// The nodes that stand in for a sector's unreachable owners (its fallbacks), in order. They are the nodes that
     /// store the following sectors and are not owners of this one. The scan stops once all possible fallbacks are
-    /// found. Those on a host without an owner come first, from level 11 on: all nodes must agree on the order.
+    /// found. From protocol level 11 on, fallbacks that share no host with an owner come first. That rule depends on
+    /// the level because all nodes, whatever their release, must agree on the order.
     #[inline]
     #[must_use]
     pub fn fallbacks(&self, id: SectorId) -> Vec<NodeId> {

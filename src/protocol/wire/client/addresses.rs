@@ -26,7 +26,8 @@ impl ClientReply {
             return has_client_addrs(&plain).then(|| decode_table(bytes.clone()).ok()).flatten().map(
                 |mut told| {
                     for (node, addr) in std::mem::take(&mut told.client_addrs) {
-                        // The address for clients does not show the node's host, which `health` needs.
+                        // Record the node's host in `machines` before its address is replaced. `gtstore health` needs
+                        // the host, and could not derive it from the client-facing address.
                         let host = told.host(node).filter(|_| told.level >= Level::ELEVEN);
                         let machine = host.map(|host| (node, host.name.to_owned()));
                         told.machines.extend(machine);

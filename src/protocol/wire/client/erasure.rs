@@ -90,7 +90,7 @@ pub enum State {
     Disturbed,
     /// The node is rewriting its log, and has this many bytes of the old log left.
     Rewriting(u64),
-    /// No file holds bytes of the log before this position.
+    /// The node has rewritten its log: none of its files holds log bytes from before `position`.
     Rewritten {
         /// The log position before which all files have been removed.
         position: u64,

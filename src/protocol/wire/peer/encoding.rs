@@ -134,10 +134,10 @@ structs! {
     Share { sectors, bytes, evicted }
 }
 
-/// The bit of a heartbeat's `forgetful` count that carries `is_behind`. No count reaches it, so a heartbeat has the
-/// same layout at every level.
+/// The heartbeat's flag `is_behind` is sent as this bit of its `forgetful` count. No real count is that high, so the
+/// flag needs no new field, and a heartbeat has the same layout at every protocol level.
 const BEHIND_BIT: u32 = 1 << 31;
-/// The bit of the same count that carries `lacks_memory`.
+/// The heartbeat's flag `lacks_memory` is sent as this bit of its `forgetful` count.
 const MEMORY_BIT: u32 = 1 << 30;
 
 /// A heartbeat as it is sent.

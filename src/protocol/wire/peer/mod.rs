@@ -234,10 +234,11 @@ pub enum PeerRequest {
         /// The epoch of the sender's table.
         epoch: Epoch,
     },
-    /// Announces a long step: these owners may answer nothing for `ms` milliseconds. With 0, the sender's step has
-    /// ended. It has no reply, and is sent from protocol level 11 on.
+    /// Announces that these owners are busy with a very large or slow operation, and may answer nothing for `ms`
+    /// milliseconds, so their silence is no sign of failure. An `ms` of 0 says that the operation has ended. It has no
+    /// reply, and is sent from protocol level 11 on.
     Busy {
-        /// The owners of the step's keys, the sender among them.
+        /// The owners of the operation's keys, including the sender.
         owners: Vec<NodeId>,
         ms: u32,
     },
@@ -374,7 +375,7 @@ pub enum PeerReply {
         /// for the same reason, the reply is `Refused` instead.
         exceptions: Vec<(u16, Exception)>,
     },
-    /// The keys have the same objects here.
+    /// The replying node has the same objects as the requester for all keys of the request, except those in `except`.
     Confirmed {
         /// The indexes, ascending, of the keys that could not be confirmed.
         except: Vec<u16>,

@@ -17,7 +17,7 @@ impl SelfReport {
         if with_condition {
             return ClientReply::Table(encode(self));
         }
-        // Without the later fields, `condition` can be cut off the end.
+        // Leave out the optional fields that follow `condition`. It is then the last field, and can be cut off the end.
         let mut bytes = encode(&Self { memory: None, redis_refusals: None, ..self.clone() });
         bytes.truncate(bytes.len() - encode(&self.condition).len());
         ClientReply::Table(bytes)

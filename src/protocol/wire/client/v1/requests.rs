@@ -209,8 +209,9 @@ impl erasure::Request {
 }
 
 impl SelfReport {
-    /// The request for a node's report on itself, with all its fields. The cursor asks for `memory`. Nodes of
-    /// release 0.2.0 ignore it, whereas another prefix would make them leave out `condition`.
+    /// The request for a node's report on itself, with all its fields. It travels as a `Dump`, whose `prefix` asks for
+    /// the report's `condition` field, and whose cursor `after` asks for `memory`. The cursor is used because nodes of
+    /// release 0.2.0 ignore it, whereas a new prefix would make them leave out `condition`.
     #[must_use]
     pub fn request() -> ClientRequest {
         let (prefix, after) = (Bytes::from_static(WITH_CONDITION), Some((SectorId(0), Key::new())));
