@@ -12,17 +12,18 @@ pub(crate) const READ_TURN_BYTES_MAX: usize = 64 << 20;
 
 /// The smallest memory budget that can be set. The program, its tables and a password's hash take half of it.
 pub(crate) const BUDGET_BYTES_MIN: u64 = 64 << 20;
-/// Below this limit on its memory, a node has its allocator map large blocks separately. That costs page faults, which
-/// a node with room for some tens of MiB of freed blocks need not pay.
+/// If a node's memory limit is below this many bytes, it makes glibc allocate large blocks with `mmap`, so that they
+/// return to the system when they are freed. That costs page faults, so a node with more memory instead lets glibc keep
+/// some tens of MiB of freed blocks.
 pub(crate) const TUNED_BELOW_BYTES: u64 = 1 << 30;
-/// The smallest block that is then mapped separately. It is the size with which glibc begins.
+/// The size in bytes from which such a node allocates a block with `mmap`. It equals glibc's initial threshold.
 pub(crate) const MAPPED_BYTES_MIN: usize = 128 << 10;
-/// Below this limit a node has no room either for the freed buffers of a crowd, which have about 64 KiB each. Mapping
-/// begins at [`TINY_MAPPED_BYTES_MIN`] there.
+/// If a node's memory limit is below this many bytes, it allocates blocks with `mmap` from [`TINY_MAPPED_BYTES_MIN`]
+/// bytes on. It has no room for glibc to keep the freed buffers of many connections, which have about 64 KiB each.
 pub(crate) const TINY_BELOW_BYTES: u64 = 256 << 20;
 pub(crate) const TINY_MAPPED_BYTES_MIN: usize = 32 << 10;
-/// The pause between two readings of a node's memory is one millisecond for this many bytes of its budget. A flood of
-/// 1 GB/s then takes a sixteenth of the budget between two readings.
+/// Sets how often a node measures its memory use: the pause in milliseconds is its memory budget divided by this
+/// number. Even if memory grows by 1 GB/s, it then grows by only a sixteenth of the budget between two measurements.
 pub(crate) const MEMORY_LOOK_BYTES_PER_MS: u64 = 16 << 20;
 /// The shortest and the longest pause between two readings, in milliseconds. A reading takes some 20 microseconds.
 pub(crate) const MEMORY_LOOK_MS: (u64, u64) = (4, 100);
@@ -90,8 +91,9 @@ pub(crate) const START_SPARE_BYTES: u64 = 1 << 20;
 pub(crate) const VALUE_READS_MAX: usize = 4 * PENDING_ROWS_MAX;
 /// Reads of background work that may be queued. Compaction and scrubbing ask for a few at a time.
 pub(crate) const BACKGROUND_READS_MAX: usize = 256;
-/// How long a value that is too large for the loop to read may wait for a reader thread, in milliseconds. Its request
-/// has most likely timed out by then, and hundreds of such reads would hold up the requests that come after a crowd.
+/// How long the read of a large value may wait for a reader thread before it is given up, in milliseconds. Its request
+/// has most likely timed out by then. After a burst of requests, hundreds of such reads would otherwise delay the later
+/// ones.
 pub(crate) const LARGE_READ_WAIT_MS: u64 = gtstore_protocol::limits::REQUEST_TTL_MS as u64;
 /// Largest read that the loop itself copies out of the page cache.
 pub(crate) const READ_AT_ONCE_BYTES_MAX: usize = 256 << 10;

@@ -34,7 +34,8 @@ pub(crate) fn budget(setting: Option<&str>) -> Budget {
 /// default glibc keeps ever larger ones, up to 32 MiB each, and it reads the setting only when a program starts. Call
 /// this first in `main`.
 pub(crate) fn tune_allocator() {
-    // The mark ends the repetition even where the loader removes the allocator's settings.
+    // This variable tells the new process that it has been executed again already. It prevents an endless loop of
+    // `exec` calls where the dynamic loader removes `MALLOC_MMAP_THRESHOLD_` from the environment.
     const MARK: &str = "_GTSTORE_TUNED";
     const MAPPED_FROM: &str = "MALLOC_MMAP_THRESHOLD_";
     let is_tuned = [MARK, MAPPED_FROM].iter().any(|name| env::var_os(name).is_some());
@@ -43,7 +44,8 @@ pub(crate) fn tune_allocator() {
         return;
     }
     let mapped_from = if limit < TINY_BELOW_BYTES { TINY_MAPPED_BYTES_MIN } else { MAPPED_BYTES_MIN };
-    // If the program was started through its loader, the path is the loader's.
+    // If the program was started as an argument of the dynamic loader (`ld.so`), `current_exe` is the loader, which
+    // must not be executed with our arguments. So check the file's name.
     let is_own =
         |path: &PathBuf| path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"gtstore"));
     let mut args = env::args_os();

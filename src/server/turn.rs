@@ -47,7 +47,7 @@ pub(super) trait Driver {
     /// The server's current state for the web console's history; `None` until there is a cluster table.
     fn server_state(&self, now: Now) -> Option<ServerState<'_>>;
 
-    /// The node that serves reads and writes.
+    /// The storage node's state machine; `None` in a manager.
     fn node(&self) -> Option<&Node> {
         None
     }

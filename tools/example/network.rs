@@ -34,8 +34,8 @@ const TIMELINE_POSTS: usize = 30;
 /// keys, and a post has two.
 const ENTRIES_AT_ONCE: usize = 30;
 
-/// A smaller stamp is not a time: versions count up from 0 until the nodes have agreed on the time, as in a cluster's
-/// first second.
+/// The smallest version stamp that is taken for a time in milliseconds since 1970. Smaller stamps are plain counters:
+/// versions count up from 0 until the nodes have agreed on the time, as in a cluster's first second.
 const TIME_MS_MIN: u64 = 1_000_000_000_000;
 
 /// Why something was not done.

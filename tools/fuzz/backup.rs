@@ -1,4 +1,5 @@
-//! The runs of a backup. Each part of an input is a block's kind and content, and each head begins another run.
+//! Fuzzes the reader of backups. A *run* is the output of one full or incremental backup, and consists of blocks. Each
+//! part of a fuzz input gives one block's kind and content, and each `HEAD` block begins another run.
 
 use crate::input::{length, part, parts};
 use gtstore_backup::{Chain, Entry, Error, Gaps, Head, SavedKeyspace, Saving, Value, summarize};
@@ -11,12 +12,13 @@ use std::io::Cursor;
 use twox_hash::XxHash3_64;
 
 const SIGNATURE: &[u8] = b"GTSTORE-BACKUP\n";
-/// Bytes that are no block.
+/// The kind of an input part whose bytes are copied into the backup as they are, without a block's framing.
 const RAW: u8 = 0;
 const HEAD: u8 = 1;
 const ENTRIES: u8 = 2;
 const TAIL: u8 = 3;
-/// A block of entries as its plain length and its compressed bytes.
+/// The kind of an input part that gives a block of entries already compressed: first its uncompressed length, then the
+/// compressed bytes.
 const COMPRESSED: u8 = 4;
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
@@ -51,7 +53,8 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     vec![run(&head), chain]
 }
 
-/// The entries that can be read, also those before an error, make a run that is read as the same.
+/// Reads the input as a chain of backups, up to the first error. Then checks that saving those entries as a new backup
+/// and reading it gives the same entries.
 pub(crate) fn check(input: &[u8]) {
     let runs = runs(input);
     for run in &runs {
@@ -67,7 +70,8 @@ fn runs(input: &[u8]) -> Vec<Vec<u8>> {
     let (mut runs, mut run, mut checksum) = (Vec::new(), Vec::new(), 0);
     for (kind, content) in parts(input) {
         if kind == HEAD {
-            // The second run of a chain, and every other one after it, has hashed deletes.
+            // Alternate between the two format versions. The second, which stores deletes as hashes, is used for every
+            // second backup of the chain.
             let format = 1 + runs.len() as u8 % 2;
             runs.push(std::mem::replace(&mut run, [SIGNATURE, &[format]].concat()));
             checksum = 0;

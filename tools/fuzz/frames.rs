@@ -26,10 +26,10 @@ use gtstore_protocol::wire::watch::{WatchReply, WatchRequest};
 use gtstore_protocol::wire::{Message, decode_table, encode_table};
 use std::hint::black_box;
 
-// Parts that are no frames. No message has these kinds.
+// The kinds of input parts that are not wrapped in a frame. No real message has one of these kinds.
 const RAW: u8 = 0;
 const TABLE: u8 = 0x0e;
-/// What the value of a put may carry.
+/// The kind of an input part that is parsed as a structure that travels inside the value of a put.
 const PAYLOAD: u8 = 0x0f;
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
@@ -57,7 +57,8 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     lines.map(seed).chain(payloads.map(|bytes| part(PAYLOAD, &bytes))).collect()
 }
 
-/// The table in all its wrappers. Mutations would hardly add one, since the lengths around it must fit.
+/// Encodes the cluster table with its optional fields set, each of which wraps the encoding in another layer. The seed
+/// needs these layers, because a random mutation would hardly add one with all the right lengths.
 fn wrapped(mut table: Table) -> Vec<u8> {
     let id = KeyspaceId(0);
     table.level = Level::TEN;
@@ -109,7 +110,8 @@ fn message(frame: &Frame) {
     if frame.kind == DATA_REQUEST {
         assert_eq!(RequestRef::read(&frame.body).is_ok(), request.is_some(), "read in place");
     }
-    // These are parsed only when they are used.
+    // Decoding a peer request does not parse its records or questions. Iterate over them, so that their parsers are
+    // fuzzed too.
     match round_trip(frame) {
         Some(PeerRequest::Store { records, .. }) => {
             black_box(records.iter().map_while(Result::ok).flat_map(|it| it.body.object()).count());
@@ -140,7 +142,8 @@ fn message(frame: &Frame) {
     round_trip::<WatchRequest>(frame);
 }
 
-/// A message that was read can be written, and is then read as the same.
+/// Decodes a frame as `M`. If that succeeds, checks that encoding the message and decoding it again gives an equal
+/// message.
 fn round_trip<M: Message + PartialEq>(frame: &Frame) -> Option<M> {
     let (message, mut out) = (M::decode(frame.kind, frame.body.clone()).ok()?, Writer::default());
     message.encode(&mut out);
@@ -164,12 +167,13 @@ fn table(mut bytes: Vec<u8>) {
     }
 }
 
-/// Repairs the checksums of a table and of its wrappers, in which the inner length follows two or four bytes.
+/// Recomputes the checksums of an encoded cluster table, which may be nested in several layers (wrappers). A wrapper
+/// has the length of the layer inside it at offset 2 or 4.
 fn repair(table: &mut [u8]) {
     let Some((fields, sum)) = table.split_last_chunk_mut() else { return };
     let inner = [2, 4].into_iter().find_map(|at| {
         let end = at + 4 + u32::from_le_bytes(*fields.get(at..)?.first_chunk()?) as usize;
-        // The formats of wrappers begin at 256.
+        // Only a wrapper has a format number of 256 or more, and so a second byte that is not 0.
         (fields[1] > 0 && end <= fields.len()).then_some(at + 4..end)
     });
     repair(&mut fields[inner.unwrap_or_default()]);

@@ -26,7 +26,7 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// The requests, and whether a fault follows them.
+/// Decodes the pieces into requests. Also returns whether a protocol error stopped the decoding.
 fn decode(pieces: &[&[u8]]) -> (Vec<Request>, bool) {
     let (mut decoder, mut requests) = (Decoder::default(), Vec::new());
     for piece in pieces {

@@ -17,12 +17,13 @@ pub(crate) fn part(tag: u8, rest: &[u8]) -> Vec<u8> {
     [&[tag], rest, SEPARATOR].concat()
 }
 
-/// The bytes as they might arrive, in pieces whose size follows from the length.
+/// Splits the bytes into pieces of 1 to 23 bytes, as a socket might deliver them. The piece size is derived from the
+/// input's length, so that it varies between inputs.
 pub(crate) fn pieces(bytes: &[u8]) -> Vec<&[u8]> {
     bytes.chunks(1 + bytes.len() % 23).collect()
 }
 
-/// The fields, and their CRC-32C.
+/// Concatenates the fields, and appends their CRC-32C.
 pub(crate) fn summed(fields: &[&[u8]]) -> Vec<u8> {
     let fields = fields.concat();
     [&fields[..], &crc(&fields)].concat()

@@ -20,7 +20,7 @@ const RECORD: u8 = 1;
 const DAMAGED: u8 = 2;
 /// Seals the segment, and lets the engine index it.
 const SEAL: u8 = 3;
-/// Seals the segment, with the count and the body of its index file.
+/// Seals the segment, and writes an index file whose entry count and body come from this part of the input.
 const INDEX: u8 = 4;
 /// The fields of the manifest. Without this part it lists the sealed segments.
 const MANIFEST: u8 = 5;
@@ -106,7 +106,7 @@ fn directory(input: &[u8]) -> io::Result<SimDisk> {
                 manifest.sealed.push((start, end));
                 manifest.high_water = end;
                 if kind == SEAL {
-                    // A damaged segment gets none.
+                    // Ignore an error: a damaged segment is left without an index file.
                     index_file::build(&mut disk, start, end).ok();
                 } else {
                     let extent = [start, end, body.len() as u64].map(u64::to_le_bytes).concat();

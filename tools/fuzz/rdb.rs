@@ -65,7 +65,7 @@ fn numbers(numbers: &[u8]) -> Vec<u8> {
     packed(&[b"\xff\xff", &entries[..], b"\xff"].concat())
 }
 
-/// A short string that begins with its own length.
+/// Encodes a short RDB string whose content is a 4-byte total length followed by `rest`, as in a listpack.
 fn packed(rest: &[u8]) -> Vec<u8> {
     let length = rest.len() as u8 + 4;
     [&[length, length, 0, 0, 0], rest].concat()

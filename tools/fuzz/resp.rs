@@ -12,7 +12,8 @@ use gtstore_values::call::Call;
 use gtstore_values::reply::Reply;
 use std::hint::black_box;
 
-/// The commands of the differential test. They are inline, so that a mutation needs to fit no length.
+/// The seed inputs, mostly the commands of the differential test against Redis. They use Redis' inline syntax, which
+/// has no length prefixes that a mutation would invalidate.
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let mut grammar = grammar::Grammar::new(1, true);
     let lines = grammar.shuffled().into_iter().map(|line| grammar.command(line).join(" ") + "\n");
@@ -35,7 +36,8 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// The requests, and the fault behind them. Arrays may be read `in_place`, as on the fast path.
+/// Decodes the pieces into requests. Also returns the protocol error that stopped the decoding, if any. With
+/// `in_place`, arrays are read as on the port's fast path.
 fn decode(pieces: &[&[u8]], in_place: bool) -> (Vec<Vec<Bytes>>, Option<Fault>) {
     let (mut decoder, mut requests) = (Decoder::default(), Vec::new());
     for &piece in pieces {

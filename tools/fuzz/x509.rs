@@ -1,4 +1,5 @@
-//! Certificates. An input is DER whose values end at a mark, so that a mutation needs to fit no length.
+//! Fuzzes the certificate parser. An input is DER in which the bytes `OPEN` and `CLOSE` enclose each value instead of a
+//! length prefix. The harness computes the lengths, so they stay valid when a mutation inserts or removes bytes.
 
 use gtstore_protocol::certificate::{Certificate, Holder, MANAGER_NAME, MEMBER_NAME};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
@@ -50,7 +51,8 @@ fn der(input: &[u8]) -> Vec<u8> {
     der
 }
 
-/// The input for valid DER. Bytes of keys and signatures that look like marks become zeros.
+/// Converts valid DER into a fuzz input, with `OPEN` and `CLOSE` instead of lengths. Bytes of keys and signatures that
+/// happen to equal one of these two become zeros.
 fn marked(mut der: &[u8]) -> Vec<u8> {
     let mut input = Vec::new();
     while let [tag, rest @ ..] = der {

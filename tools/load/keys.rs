@@ -196,7 +196,8 @@ mod tests {
         for keys in [1000, 100_000] {
             let all = counts(Spread::Zipfian, keys, 100_000);
             let most = *all.iter().max().unwrap();
-            // YCSB's `ZETAN` is 26.469, which makes 3778. The key also gets its share of the other ranks.
+            // The first rank gets 100,000 / 26.469 = 3778 draws, where 26.469 is YCSB's normalizing constant `ZETAN`.
+            // Its key gets a few more, because other ranks hash to that key too.
             assert!((3600..4100).contains(&most) && all[0] < most, "{most} of {keys} keys");
         }
     }

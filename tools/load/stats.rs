@@ -295,8 +295,8 @@ impl Stats {
         second
     }
 
-    /// Finishes the statistics and records the generator's CPU time. A final partial second enters the timeline only if
-    /// that is empty.
+    /// Finishes the statistics and records the generator's CPU time. A final partial second is added to the timeline
+    /// only if the timeline would otherwise be empty.
     pub fn end(&mut self, now: Instant, cpu_us: u64) {
         if self.seconds.is_empty() && self.right() > 0 {
             self.end_second(now);

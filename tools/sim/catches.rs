@@ -24,7 +24,8 @@ pub struct Catch {
 }
 
 impl Catch {
-    /// Whether a run of the seed breaks the promise that the bug is known to break. `planted` has the bug.
+    /// Whether this seed catches the bug: its run must fail with a message that matches `sign`. `planted` must have the
+    /// bug switched on.
     #[must_use]
     pub fn is_made_by(&self, seed: u64, planted: Planted) -> bool {
         let has_sign = |line: &str| {
@@ -51,7 +52,8 @@ const fn bug(mutant: Mutant, scenario: Scenario, seed: u64, sign: &'static str) 
     Catch { mutant, scenario, seed, sign }
 }
 
-/// `gtstore-sim --mutants --seeds 0..200` finds the seeds anew.
+/// Each planted bug with its scenario, a seed that catches it, and the expected failure text. If the seeds are out of
+/// date, `gtstore-sim --mutants --seeds 0..200` finds new ones.
 pub const CATCHES: &[Catch] = &[
     bug(AckBeforeDurable, Eventual, 0, ""),
     bug(CountDuplicateAck, Eventual, 3, ""),

@@ -119,8 +119,9 @@ impl Judge<'_> {
         expired_us < read.start_us && !self.is_end_unsure(write, read)
     }
 
-    /// The previously acknowledged writes that a read must reflect: both used overlapping quorums of owners, and no
-    /// copy was forgotten. For the final read after healing, every write with a surviving copy.
+    /// The writes that a read must reflect, among those acknowledged before it began. A write counts if both it and the
+    /// read used overlapping quorums of owners, without fallbacks, and no node may have lost the write unnoticed. For
+    /// the final read after healing, every write with a surviving copy counts.
     fn known_to(&self, read: &Op) -> impl Iterator<Item = (&Op, Dot)> {
         let by_owners = self.space.quorums_meet() && read.fallbacks == 0;
         let is_last = read.is_last;

@@ -1,12 +1,13 @@
-//! A simulated operator who gathers and spreads the strong keyspaces again and again, alongside any scenario.
+//! A simulated operator who keeps switching the strong keyspaces between the placements `Together` (all keys have the
+//! same owners) and `Spread` (each sector has its own owners), alongside any scenario.
 
 use super::resize::RESIZING_SEEDS;
 use super::world::World;
 use gtstore_protocol::ring::{Edit, MemberState, Placement};
 use gtstore_protocol::wire::client::ClusterCommand;
 
-/// Seeds from this number on change placements, and their nodes create Redis databases together. `--placement` adds
-/// this number to the given seeds, and `--copies` can add its own too.
+/// Seeds from this number on change placements, and their nodes create Redis databases with `Placement::Together`.
+/// `--placement` adds this number to the given seeds. It can be combined with `--copies`, which adds another offset.
 pub const PLACING_SEEDS: u64 = RESIZING_SEEDS / 2;
 
 /// How often the operator looks at the table.
@@ -28,7 +29,8 @@ pub(super) fn is_placing(seed: u64) -> bool {
 }
 
 impl Placer {
-    /// Three seeds of four end together, since the other seeds of every scenario are spread.
+    /// Plans the placements that the operator will set; there are none unless the seed changes placements. Three seeds
+    /// of four end with `Together`, because all other seeds already test `Spread`.
     pub(super) fn draw(seed: u64) -> Self {
         let steps = [Placement::Spread, Placement::Together].into_iter().cycle().take(4);
         let left = steps.skip(usize::from(!seed.is_multiple_of(4))).filter(|_| is_placing(seed));
@@ -47,7 +49,8 @@ impl World {
         self.placer.look_at_us = self.now_us + self.rng.range(LOOK_US.0, LOOK_US.1);
         let strong = table.keyspaces.iter().filter(|(id, it)| id.is_strong() && !it.is_draining());
         let pending = Vec::from_iter(strong.filter(|&(&id, _)| table.placement_of(id) != placement));
-        // A cancellation would make a node that is joining wait.
+        // Cancel only while a placement is changing and no node is joining. A cancellation would stop the join too, and
+        // leave that node waiting.
         let may_cancel =
             !table.homes.next.is_empty() && table.members.values().all(|it| it.state != MemberState::Joining);
         if pending.is_empty() {

@@ -80,7 +80,8 @@ impl World {
         self.follow_placer();
         let Some((&n, table)) = self.course.left.front().zip(self.table()) else { return };
         let is_resizing = table.is_redistributing();
-        // Nodes may have left or died, and a cancellation would make one that is joining wait.
+        // Skip a number of copies for which too few nodes remain, since some may have left or died. Do not cancel while
+        // a node is joining, because that would stop the join too, and leave that node waiting.
         let is_possible = table.eligible().count() >= usize::from(n);
         let may_cancel = is_resizing && table.members.values().all(|it| it.state != MemberState::Joining);
         if self.now_us < self.course.look_at_us {

@@ -87,7 +87,8 @@ impl Scenario {
         }
     }
 
-    /// The settings of a run of the whole cluster, for the scenarios that are one.
+    /// The settings for this seed. They apply only to the scenarios that are an ordinary run of a whole cluster under
+    /// random faults.
     #[must_use]
     pub fn settings(self, seed: u64, planted: Planted) -> Settings {
         let is_drawn = matches!(self, Self::Drawn | Self::Upgrades);

@@ -32,8 +32,8 @@ impl Folder {
     pub(super) fn open(dir: &Path) -> Result<Self, String> {
         let lock = DirBuilder::new().recursive(true).mode(0o700).create(dir).and_then(|()| File::open(dir));
         let lock = lock.map_err(|error| format!("cannot use the directory {}: {error}", dir.display()))?;
-        // Ignore a failure, as some network file systems have no locks. They matter only if processes share the
-        // directory.
+        // Ignore a failure to lock, because some network file systems have no locks. The lock matters only if several
+        // processes share the directory.
         let _ = lock.lock();
         let folder = Self { dir: dir.to_owned(), _lock: lock };
         folder.finish()?;

@@ -133,8 +133,8 @@ impl Renewer {
         }
     }
 
-    /// While no renewal is needed, reports a directory in which the next one would fail. That leaves an operator the
-    /// certificate's whole validity to act.
+    /// Warns if the certificate directory cannot be written, because the next renewal would then fail. This runs while
+    /// no renewal is needed, so that an operator has time to fix the directory before the certificate expires.
     fn look_ahead(&mut self) {
         let certificate = self.tls.certificate();
         let dir = self.tls.dir();

@@ -18,7 +18,7 @@ pub fn save_manager(dir: &Path, addrs: &[String]) -> Result<PathBuf, String> {
     let saved = open(&path).map_err(|error| error.to_string()).and_then(|(mut file, text)| {
         let Some(line) = addition(&text, addrs)? else { return Ok(()) };
         file.write_all(line.as_bytes()).and_then(|()| file.sync_all()).map_err(|error| {
-            // Half a line would make every command fail.
+            // Undo a partial write. Half a line is invalid TOML, which would make every command fail.
             let _ = file.set_len(text.len() as u64);
             error.to_string()
         })

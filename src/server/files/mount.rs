@@ -45,7 +45,8 @@ mod tests {
             };
             let first = mount();
             assert!(first != 0 && first == mount());
-            // A removed directory would free its inode number, which sysfs does not do.
+            // Simulate the unmount by a rename. If the directory were removed, the next one could reuse its inode
+            // number, which never happens in sysfs.
             fs::rename(sys.join(place), sys.join(place).with_extension("unmounted")).unwrap();
             assert_ne!(mount(), first);
         }

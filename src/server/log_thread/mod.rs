@@ -105,7 +105,8 @@ impl<D: Disk> LogThread<D> {
         if queued > REQUESTS_QUEUED_MAX {
             return Err("the disk has taken nothing for too long: check it, then start again".to_owned());
         }
-        // A long queue means the thread is blocked in a sync, so write the next batch for it.
+        // A long queue means that the log thread is blocked in a sync. The event loop then writes the queued requests
+        // itself, even those that need a sync.
         let is_written = (!awaits_sync || queued > REQUESTS_QUEUED_HIGH) && self.write_here()?;
         if !is_written {
             self.shared.ring();

@@ -13,8 +13,8 @@ use std::net::SocketAddr;
 
 /// Default offset of the HTTP port from the native port.
 const PORTS_ABOVE: u16 = 1000;
-/// The first ephemeral port. No default is chosen from here on, because a port that is free now may already be meant
-/// for another process.
+/// The first ephemeral port. A default HTTP port is never derived in the ephemeral range, because a port there that is
+/// free now may already be meant for another process.
 const SYSTEM_PORTS: u16 = 32_768;
 
 /// The settings of HTTP.

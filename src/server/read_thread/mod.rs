@@ -128,8 +128,9 @@ impl Readers {
         }
     }
 
-    /// Lets further values be read, as many as suit the memory budget. Every read that a thread has begun wakes the
-    /// loop, so this is called again before the threads could wait for ever.
+    /// Renews the allowance of value bytes that may be read in the event loop's next turn, scaled to the memory budget.
+    /// Reader threads wait once the allowance is used up. They cannot wait forever, because each finished read wakes
+    /// the event loop, which then calls this again.
     #[inline]
     pub(crate) fn end_turn(&mut self, budget: Budget) {
         let bytes_max = budget.scale(READ_TURN_BYTES_MAX).max(VALUE_BYTES_MAX);

@@ -34,7 +34,8 @@ fn warning(reader: Option<Server>, name: &str, value: &str) -> Option<String> {
     }
     let why = match Server::BOTH.into_iter().find(|server| name.starts_with(server.prefix())) {
         Some(server) if reader == Some(server) => not_of_server(server, name, &known)?,
-        // One environment often serves both servers and the command line.
+        // The variable has the prefix of a server other than this program. That is no mistake, because both servers and
+        // the command line often share one environment.
         Some(_) => return None,
         None => format!("it names no setting; did you mean {}?", resembled(reader, name, &known)?),
     };

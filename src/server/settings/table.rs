@@ -27,7 +27,8 @@ const EVICT_AFTER_SECONDS_MIN: u64 = 10;
 /// no room for data.
 const QUOTA_BYTES_MIN: u64 = 8 << 20;
 
-/// Most names of Sentinel's masters, and the longest. All are in one reply, and are looked up ten times a second.
+/// The most master names that the Redis Sentinel emulation may have, and the most bytes in each name. They are capped
+/// because all names go into one reply, and are looked up ten times a second.
 const MASTER_NAMES_MAX: usize = 16;
 const MASTER_NAME_BYTES_MAX: usize = 128;
 

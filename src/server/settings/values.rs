@@ -107,7 +107,7 @@ impl Values {
         if let Value::Text(text) = self.value(setting)? { Some(text) } else { None }
     }
 
-    /// Whether a choice is this word.
+    /// Whether the setting's value is this word. It is for settings that take one of a fixed list of words.
     pub(crate) fn is(&self, setting: &Setting, word: &str) -> bool {
         self.text(setting).is_some_and(|text| text == word)
     }

@@ -14,7 +14,8 @@ pub(super) struct Meter {
 }
 
 impl Meter {
-    /// Takes a reading if one is due. Returns what buffers may then take.
+    /// Measures the process's memory use if a measurement is due. Returns how much memory the clients' buffers may take
+    /// until the next one, or `None` if none was due.
     pub(super) fn look(&mut self, server: &mut Server, node: &mut Node) -> Option<Allowance> {
         if server.now.mono < self.look_at && !node.awaits_reading() {
             return None;

@@ -55,8 +55,9 @@ pub(super) fn look_for_first(dir: &Path, own: &str, tls: Option<&Tls>) -> Result
         welcome.server == Server::Node(identity.node) && welcome.cluster_id == identity.cluster_id
     };
     let Some(first) = ask(&member.addr, tls).filter(is_it) else { return Ok(None) };
-    // Reread, because the other process may have started its incarnation during the probe. Any of the directory's
-    // incarnations counts, since a rejected process may have recorded a later one.
+    // If this directory's identity file lists the other process's incarnation, that process uses this same directory
+    // and not a copy. Read the file again, because the process may have started during the probe. Any listed
+    // incarnation counts, since a process that was rejected may have recorded a later one.
     let has_lived = |identity: Identity| identity.has_lived(first.incarnation);
     if read_identity(dir).is_none_or(has_lived) {
         return Err(in_use(dir, &member.addr));

@@ -29,8 +29,8 @@ pub(super) struct Links {
     conns: AHashMap<ConnId, Line>,
     /// Queued bytes above which a link is closed.
     queued_max: usize,
-    /// The links that were given the frame of a long step: its bytes, which may be queued beside `queued_max`, and
-    /// until when.
+    /// The links that have lately queued an exceptionally large frame, each with the frame's size in bytes and a
+    /// deadline. Until that deadline, the link's queue may exceed `queued_max` by that size without being closed.
     long_frames: BTreeMap<Line, (usize, Instant)>,
 }
 

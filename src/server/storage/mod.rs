@@ -469,7 +469,8 @@ impl Process<'_> {
                 }
             }
             Output::Disk(request) => {
-                // Peers can work while this process writes.
+                // Send the queued requests to the peers first, so that they can work while this process writes to its
+                // disk.
                 net.flush_questions();
                 if let DiskRequest::Remove { files, .. } = request {
                     self.readers.forget(files);

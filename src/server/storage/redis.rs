@@ -30,7 +30,7 @@ pub(super) struct Settings {
     placement: Placement,
     order: Order,
     is_cluster: bool,
-    /// The port that is only a sentinel.
+    /// The separate port on which the node acts only as a Redis Sentinel.
     sentinel: Port,
     /// The names of Sentinel's masters; none if the node is no sentinel.
     master_names: Vec<String>,

@@ -63,7 +63,8 @@ fn has_room(net: &Net, conn: ConnId) -> bool {
     net.queued(conn) < READ_BYTES_PER_TURN
 }
 
-/// The refusal that may replace a large answer to a read. `bytes` are the reply's [`value_bytes`].
+/// If `reply` is a large answer to a read, returns the overload refusal that may be sent instead of it; otherwise
+/// `None`. `bytes` are the reply's [`value_bytes`].
 fn refusal_of(reply: &PeerReply, bytes: usize) -> Option<PeerReply> {
     if let PeerReply::Read(ReadReply::Held(object)) = reply {
         return (object.value_bytes() > LARGE_WRITE_BYTES_MIN).then(|| Refusal::Overloaded.into());

@@ -153,7 +153,8 @@ impl Load<'_> {
             OpKind::Modify => row.seen.is_some(),
         };
         if is_write && new.write.is_none() {
-            // A strong key's context has a version in the place of a stamp.
+            // The new write's timestamp must exceed that of the value which was read. The context of a strong key holds
+            // a version number instead of a timestamp, so it gives no such lower bound.
             let floor = row
                 .seen
                 .as_ref()

@@ -114,7 +114,8 @@ impl Load<'_> {
         }
     }
 
-    /// Starts the write of a read-modify-write, or without `seen` its read.
+    /// Sends the next step of a read-modify-write. If `seen` has the context that its read returned, that step is the
+    /// write. If `seen` is `None`, the operation starts over with its read.
     fn go_on(&mut self, now: Now, worker: usize, request: InFlight, seen: Option<Context>) {
         let row = &mut self.workers[worker];
         row.generation = row.generation.wrapping_add(1);

@@ -208,7 +208,8 @@ impl<'a> Load<'a> {
             is_reading_back: false,
             lost_keys: 0,
             workers: vec![Worker::default(); settings.in_flight()],
-            // Interleave the connections, or the first would carry all of a low rate.
+            // Order the idle workers so that consecutive ones use different connections. Otherwise, at a low request
+            // rate, one connection would carry all requests.
             idle: (0..settings.pipeline)
                 .flat_map(|place| (0..settings.conns).map(move |conn| conn * settings.pipeline + place))
                 .collect(),

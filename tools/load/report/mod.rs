@@ -114,7 +114,8 @@ pub fn text(outcome: &Outcome) -> String {
     }
     if let Some(read_back) = &outcome.read_back {
         let (right, lost) = (read_back.right(), read_back.losses());
-        // Not taken from the error count: with no node reachable, reads are never started.
+        // Compute the number of unread keys by subtraction. The error count would miss some, because reads are never
+        // started while no node is reachable.
         let unread = match outcome.written.saturating_sub(right + lost) {
             0 => String::new(),
             unread => format!(", {unread} could not be read"),

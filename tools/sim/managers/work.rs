@@ -60,8 +60,9 @@ impl Work {
         }
     }
 
-    /// Sends no more requests to this manager, or lifts that ban with `None`. A manager that was restored and hears
-    /// nobody cannot know that it is out of date.
+    /// Sends no more requests to this manager, or lifts that ban with `None`. It is for a manager that was restored
+    /// from an old directory and is cut off from the others. That manager cannot know that its state is out of date, so
+    /// it cannot be expected to answer correctly.
     pub(super) fn shun(&mut self, world: &mut World, manager: Option<ProcId>) {
         self.shunned = manager;
         manager.into_iter().for_each(|manager| world.part(self.client, manager));

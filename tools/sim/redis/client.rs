@@ -192,8 +192,8 @@ impl Pipeline {
             }
         }
         self.has_failed |= ended.iter().any(|ended| matches!(ended.told, Told::Failed | Told::Unknown));
-        // A port also closes the connection after a read of several streams that may have consumed more than it
-        // returns.
+        // The node may close the connection after a failed command. It may also do so after a consumer's read of
+        // several streams, which may have consumed more entries than its reply holds.
         let may_close = self.has_failed
             || matches!(
                 ended.last(),

@@ -50,8 +50,8 @@ enum Fault {
     ManagerCutOff,
     /// Another node than the flushing one is cut off from all servers.
     NodeCutOff,
-    /// The manager declines the flush, which then deletes the keys one by one. Every attempt seems lost, and the last
-    /// arrives late after all.
+    /// The manager declines to replace the keyspace, so the flush deletes the keys one by one. Every attempt at a
+    /// delete looks lost to its sender, but the last attempt is delivered late.
     LateDeletes,
     None,
 }

@@ -38,7 +38,8 @@ use workload::{Op, Workload};
 const CLIENTS: usize = 4;
 /// Time limit for the cluster to form, and to heal.
 const SETTLE_US: u64 = 60_000_000;
-/// A port retries a refused command for longer than this before it gives up with an error.
+/// No refused command can have failed with an error within this many microseconds of being sent, because the Redis port
+/// keeps retrying it for longer.
 const NO_ERROR_BEFORE_US: u64 = REDIS_RETRY_MS * 1000 / 2;
 /// With this setting, a flush replaces the whole keyspace as soon as it has two keys, instead of deleting them one by
 /// one.

@@ -28,7 +28,8 @@ use users::{Key, Login, ROOT, Users, Wish, any_name};
 
 /// The number of turns of the run in which clients send requests. Each takes 10 ms on average.
 const TURNS: usize = 800;
-/// A run goes on for up to this many turns while a protocol has not been both served and refused.
+/// The most turns of a run. It goes on beyond `TURNS` until each protocol has had at least one request served and one
+/// refused.
 const TURNS_MAX: usize = 5 * TURNS;
 /// Turns within which every request must be answered.
 const ANSWER_TURNS: usize = 1000;

@@ -108,7 +108,7 @@ const FORM_US: u64 = 20_000_000;
 const HEAL_US: u64 = 60_000_000;
 /// If the run has a strong keyspace, the eventual keyspaces get one in this many calls.
 const EVENTUAL_ONE_IN: usize = 4;
-/// For every this many calls, the transactions' clients make one more.
+/// The transactions' clients make the run's number of calls divided by this number, in addition to those calls.
 const TRANSACTIONS_ONE_IN: usize = 4;
 /// The time between two calls of a client in seeds with four times as many clients. Such a run then lasts about as long
 /// as the others.

@@ -10,8 +10,8 @@ use crate::workload::Told;
 use crate::world::{MANAGER, Outside};
 use gtstore_engine::testing::Rng;
 
-/// How long a partition at a resize lasts: long enough for both sides to consider each other down, and to go on alone
-/// if their quorums allow it.
+/// How long a partition lasts that begins when the number of copies changes, in microseconds. It is long enough for
+/// each side to consider the other down, and to serve requests without it if its quorums allow that.
 const SPLIT_US: u64 = 2_500_000;
 
 /// The number of copies and of nodes that a seed begins with; `None` if the seed does not change its number of copies.

@@ -121,7 +121,8 @@ impl Run {
         let table =
             self.world.nodes().filter_map(|(_, node)| node.table()).max_by_key(|table| table.epoch)?;
         let (id, keyspace) = table.keyspace(&item.keyspace)?;
-        // A redistribution needs further owners, and a shard that has lost its majority is refused on purpose.
+        // Skip the check in two cases. While the keyspaces' copies are being redistributed, a request needs more nodes
+        // than this majority. And a shard that has lost most of its copies refuses requests on purpose.
         if table.is_redistributing() || table.losses.get(&id).is_some_and(|loss| loss.is_refused) {
             return None;
         }

@@ -59,7 +59,7 @@ impl<'a> Copies<'a> {
         self.slots.iter().filter(has).count()
     }
 
-    /// Whether a node's own table makes it the key's only owner, although the key has moved on.
+    /// Whether this node's outdated table still names it as the key's only owner, although the current table does not.
     pub(super) fn is_claimed_by(&self, node: NodeId) -> bool {
         let own = self
             .running(node)

@@ -187,7 +187,8 @@ impl Strong {
             .push((Op { start_us, end_us: world.now_us, event, life: Life::Endless }, asked.ttl_ms));
     }
 
-    /// Lets the operator change the durability, in the seeds that have one. Called after every event of the faults.
+    /// Lets the simulated operator change the keyspace's durability, if this seed has such changes. It is called after
+    /// every event of the fault phase.
     pub(super) fn switch_durability(&mut self, world: &mut World) {
         self.switcher.iter_mut().for_each(|switcher| switcher.act(world));
     }

@@ -27,8 +27,8 @@ const MODES: [&str; 4] = ["ON", "ON OPTIN", "ON OPTOUT", "ON BCAST PREFIX key"];
 const TTL_MS_MAX: u64 = 150;
 /// How long a cache may be stale without faults, in milliseconds. It is several round trips.
 const STALE_MS: u64 = 100;
-/// How long a cache may be stale under a fault, in milliseconds. A write may be retried for four seconds, and a silence
-/// may begin after it.
+/// How long a cache may be stale under a fault, in milliseconds. A write may be retried for four seconds. A node may be
+/// cut off just after that, which takes `REDIS_TRACKING_SILENCE_MS` to detect.
 const FAULT_MS: u64 = 5000 + REDIS_TRACKING_SILENCE_MS;
 const SETTLE_MS: u64 = 120_000;
 
@@ -83,7 +83,7 @@ struct Cache {
     conn: Option<ConnId>,
     /// How many connections the client has opened.
     connections: usize,
-    /// The commands in flight. A read that is to be cached has its key.
+    /// One entry for each command in flight: the key if the command is a read whose reply will be cached, else `None`.
     asked: VecDeque<Option<&'static str>>,
     values: BTreeMap<&'static str, Reply>,
 }
@@ -241,7 +241,8 @@ impl Run {
     fn fill(&mut self) -> Result<(), String> {
         self.read(1);
         self.pass(STALE_MS)?;
-        // A read may write a key again, as after an election. And a hash is not kept just after a field has expired.
+        // Read a second time, because the first read may itself rewrite a key, as after an election, and so invalidate
+        // it. The hash is exempt from the check below, since it is not cached just after one of its fields has expired.
         self.read(1);
         self.pass(STALE_MS)?;
         let lacks = |cache: &&Cache| KEYS.iter().any(|&key| key != HASH && !cache.values.contains_key(key));

@@ -86,8 +86,8 @@ fn cut_off(stage: &mut Stage) -> Result<(), String> {
     all_see(stage, &all, &all, Health::Up)
 }
 
-/// A node tries to contact some peers that it cannot reach. They have no reason to contact it, and must learn of the
-/// cut too.
+/// One node is cut off from three peers, and a rumour that they are down makes it try to contact them. Those peers have
+/// no reason to contact the node, but must still come to see it as cut off.
 fn one_sided(stage: &mut Stage) -> Result<(), String> {
     let at = stage.rng.index(NODES - 3);
     let (caller, called) = (stage.nodes[at], stage.nodes[at + 1..=at + 3].to_vec());

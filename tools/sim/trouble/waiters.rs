@@ -101,7 +101,7 @@ impl Run {
         conn
     }
 
-    /// The replies on a connection, after that to its SELECT.
+    /// The replies received on a connection, except the first, which answers its SELECT.
     fn heard(&self, conn: ConnId) -> Vec<Reply> {
         self.stage.world.replies(conn).skip(1).cloned().collect()
     }

@@ -489,7 +489,8 @@ impl World {
         self.after(proc);
     }
 
-    /// The processing time of an output, by the requests that it serves. A refusal costs a tenth.
+    /// The simulated CPU time of a node's output, in microseconds: `work_us` for each request that the output serves,
+    /// and a tenth of that for a refusal.
     fn work_of(&self, output: &node::io::Output) -> u64 {
         use gtstore_protocol::wire::client::{ClientReply, DataReply, DataResult};
         use node::io::Output::{Answers, Peer, PeerReply, Reply};

@@ -80,7 +80,8 @@ impl Sockets {
     }
 }
 
-/// The address of a connection's client. Clients share three hosts, so that they share password checks too.
+/// The address of a connection's client. All clients come from only three IP addresses, so that the authenticator's
+/// per-host handling of password checks is tested with several connections from one host.
 pub(crate) fn peer_of(conn: ConnId) -> SocketAddr {
     ([192, 0, 2, (conn.0 % 3) as u8], conn.0 as u16).into()
 }

@@ -226,7 +226,9 @@ fn seen_in(event: &Event) -> Option<&Bytes> {
     }
 }
 
-/// Only the length of a text matters if no client has read it. Numbers stay, because sums reveal them.
+/// Replaces a written text that no client has read with filler of the same length. Only its length can affect a reply,
+/// so calls that differ only in such texts become equal, which shrinks the search. Numbers are kept, because the result
+/// of a later increment reveals them.
 fn blank_unread(command: &mut Command, seen: &BTreeSet<Bytes>) {
     if let Action::Put(text) | Action::Append(text) = &mut command.action
         && !text.iter().all(u8::is_ascii_digit)

@@ -160,7 +160,8 @@ impl Books {
                 self.told.transfers[writer] +=
                     i64::from(answer.transaction().is_ok_and(|it| it.results().is_ok()));
             }
-            // If the condition is unmet, an earlier attempt was applied.
+            // This is the writer of consecutive numbers. If its put's condition is unmet, an earlier attempt of the
+            // same put was applied, so that counts as success too.
             (Ok(answer), _) if writer == TELLERS => {
                 let is_passed = |effect: Effect| matches!(effect.status, Status::Applied | Status::Unmet);
                 self.told.baton += u64::from(answer.effect().is_some_and(is_passed));

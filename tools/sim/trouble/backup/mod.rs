@@ -42,7 +42,8 @@ const LONE_KEYS: usize = 24;
 /// # Errors
 /// The guarantee that was violated.
 pub fn run_backups(seed: u64, planted: Planted) -> Result<(), String> {
-    // Old values are mostly on the disk, and compaction is always at work.
+    // Half of the seeds have no cache, so that the backup must read old values from the disk. Segments are tiny, so
+    // that compaction runs all the time.
     let cache_bytes = if seed.is_multiple_of(2) { 0 } else { Tuning::SMALL.cache_bytes };
     let tuning = Tuning { cache_bytes, segment_bytes: 8 << 10, reap_after_ms: 500, ..Tuning::SMALL };
     let mut stage = Stage::new(seed, 3 + (seed % 3) as usize, tuning, planted)?;

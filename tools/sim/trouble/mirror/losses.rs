@@ -55,7 +55,8 @@ impl Loss {
         // has caught up.
         while !site.has_caught_up {
             insist(site.stage.now_ms() < CATCH_UP_MS, || "the mirror does not catch up".to_owned())?;
-            // Without a write, the mirror would be stopped at once if the copy is equal already.
+            // Keep writing to the source. `make_equal` stops the mirror once the copy equals the source, which without
+            // writes could happen before the mirror reports that it has caught up.
             site.books.is_writing = true;
             make_equal(&mut site)?;
         }

@@ -246,8 +246,8 @@ impl Run {
         self.calm()
     }
 
-    /// Stalls a node's disk while all watchers are up to date, and then kills the node. It loses writes that they have
-    /// seen.
+    /// Stalls a node's disk while clients write and the watchers keep up, and then kills the node. The node thus loses
+    /// writes that the watchers have already seen.
     fn lose_shown_writes(&mut self) -> Result<(), String> {
         let proc = self.stage.nodes[self.stage.rng.index(self.stage.nodes.len())];
         self.stage.world.procs[proc.0].disk_stalled_until = self.stage.world.now_us + 200_000;
