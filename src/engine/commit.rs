@@ -22,8 +22,9 @@ impl Engine {
     pub(super) fn note_appended(&mut self, appended: &Appended) {
         if let Some(start) = appended.began {
             self.segments.open(start);
-            // The loss of a segment is only detectable once a manifest covers it. Unhandled damage must be handled
-            // first; the manifest written then covers this segment too.
+            // Write a manifest for the new segment, because recovery can detect the loss of a segment only if a
+            // manifest covers it. No manifest may be written while damage that recovery has found is unhandled. The one
+            // that is written after the damage has been handled covers this segment too.
             if !self.quarantine.is_unsettled() && !self.settings.planted.is(Mutant::UnnamedSegment) {
                 self.write_manifest();
             }

@@ -31,47 +31,54 @@ pub(crate) const SCAN_BYTES: u32 = 128 << 10;
 pub(crate) const CACHE_CHUNKS_PER_TURN: usize = 256;
 /// Chunks of small values that eviction may copy per turn to give them a second chance: up to ten milliseconds.
 pub(crate) const CACHE_COPIES_PER_TURN: usize = 4;
-/// The cache is compacted while more than one part in this many is removed values. With more parts, compaction would
-/// copy more for what it frees. It must be below eight, since an eighth of a full chunk can be unused.
+/// The cache is compacted while removed values take more of its bytes than 1 divided by this number. With a higher
+/// number, compaction would copy more for each byte that it frees. The number must be below eight, since an eighth of
+/// even a full chunk can be unused.
 pub(crate) const CACHE_DEAD_PARTS: usize = 5;
-/// The same while nothing is written, when copying delays nobody. It holds only for chunks of the full size, of which a
-/// sixteenth can be unused.
+/// Replaces `CACHE_DEAD_PARTS` while nothing is being written, because copying then delays no request. It applies only
+/// to a cache with chunks of the full size, in which at most a sixteenth of a full chunk is unused.
 pub(crate) const CACHE_DEAD_PARTS_IDLE: usize = 15;
 /// The time without a write after which [`CACHE_DEAD_PARTS_IDLE`] holds, in milliseconds.
 pub(crate) const CACHE_IDLE_AFTER_MS: u64 = 1000;
-/// Cached values after which a turn stops compacting the cache: about a millisecond.
+/// The number of cached values that one turn may go through to compact the cache. That takes about a millisecond.
 pub(crate) const CACHE_VALUES_PER_TURN: usize = 16 << 10;
-/// An arena's objects are moved together once more than one part in this many of its pages is free.
+/// An arena is defragmented once the free share of its pages' bytes exceeds 1 divided by this number.
 pub(crate) const ARENA_FREE_PARTS: usize = 16;
-/// A pool of pages or chunks grows by one part in this many of its size. It keeps about that much free memory at most,
-/// and needs few of the kernel's mappings, whose number is limited.
+/// A pool of pages or chunks grows by a block whose size is the pool's size divided by this number. So the pool keeps
+/// at most about that much memory unused, and still needs few memory mappings, whose number the kernel limits.
 pub(crate) const POOL_BLOCK_PARTS: usize = 32;
 /// The smallest block that a pool maps. A pool that is smaller than this takes its buffers from the heap.
 pub(crate) const POOL_BLOCK_BYTES_MIN: usize = 256 << 10;
-/// The largest block of a pool. It is the size from which glibc maps a block separately, whatever was freed before.
+/// The largest block of a pool, in bytes. From this size on glibc always serves an allocation by `mmap`, however far it
+/// has raised its dynamic threshold for that.
 pub(crate) const POOL_BLOCK_BYTES_MAX: usize = 32 << 20;
-/// The bytes that a pool has moved or freed when it stops for this turn: about a millisecond.
+/// The most bytes that a pool moves or frees in one turn to give memory back. That takes about a millisecond.
 pub(crate) const POOL_BYTES_PER_TURN: usize = 4 << 20;
-/// The keys from which a shard stores the leaves of its hash tree, which then cost four bytes a key. It drops them at
-/// half as many. Computing them from fewer keys takes about a tenth of a millisecond.
+/// The number of keys from which a shard stores the leaves of its hash tree, which then cost four bytes per key. The
+/// shard drops the leaves again at half this number. With fewer keys they are computed on demand, which takes about a
+/// tenth of a millisecond.
 pub(crate) const LEAVES_KEYS_MIN: usize = 512;
-/// Moving memory-only values together takes a pass over all keys. So it also waits until it frees one part in this many
-/// of the index's size, which is about a byte for each key that it visits.
+/// Defragmenting the values of memory-only keyspaces takes a pass over all keys. So a pass starts for their sake only
+/// if it can free more than the size of all index entries divided by this number. That is about one byte for each key
+/// that it visits.
 pub(crate) const PINNED_FREE_PARTS: usize = 64;
-/// Expired memory-only values are never freed early while all such values take fewer bytes than this: a few pages.
+/// While all values of memory-only keyspaces together take fewer bytes than this, which is a few pages, the expired
+/// ones are not freed before their grace period is over.
 pub(crate) const PINNED_KEPT_BYTES_MIN: usize = 256 << 10;
-/// Keys that a turn visits to move index entries together, or to find expired values: about half a millisecond.
+/// The number of keys that one turn visits to defragment the index, or to find expired values. That takes about half a
+/// millisecond.
 pub(crate) const TIDIED_KEYS_PER_TURN: usize = 2000;
-/// Further keys that a turn visits to move index entries together, for each key that it has removed. A removed key
-/// takes new memory until its record is compacted, and its entry's page is freed only near the end of a pass. So a pass
-/// must end before a few percent more of the keys are gone.
+/// For each key that a turn has removed, it visits this many more keys to defragment the index. Removing a key takes
+/// extra memory until its log record is compacted, and the page of its index entry is freed only near the end of a
+/// defragmenting pass. So during a mass deletion, a pass must finish before a few percent more of the keys are removed.
 pub(crate) const TIDIED_KEYS_PER_REMOVAL: usize = 32;
-/// The most removals of one turn that count for this, so that the turn takes a few milliseconds at most.
+/// The most removed keys per turn for which `TIDIED_KEYS_PER_REMOVAL` adds work, so that a turn takes a few
+/// milliseconds at most.
 pub(crate) const TIDIED_REMOVALS_MAX: usize = 1000;
 /// Least pause between two sweeps for expired values, in milliseconds.
 pub(crate) const EXPIRY_REST_MS: u64 = 1000;
-/// The pause after a sweep for expired values is also a millisecond for this many keys that it visited. So the sweeps
-/// take about 2 % of a core at most.
+/// After a sweep for expired values, the pause is at least the number of keys that it has visited divided by this
+/// number, in milliseconds. So the sweeps take about 2 % of a core at most.
 pub(crate) const EXPIRY_KEYS_PER_REST_MS: u64 = 100;
 /// Least time between two rounds of the scrub, in milliseconds: a day.
 pub(crate) const SCRUB_EVERY_MS: u64 = 86_400_000;
@@ -86,7 +93,8 @@ pub(crate) const SWEEP_EVERY_MS: u64 = 1;
 /// peers, whose quorums may not need this node. Each waiting value is in memory twice: in its record and in the
 /// cache.
 pub(crate) const WAITING_BYTES_MAX: u64 = 256 << 20;
-/// The least that a small memory budget leaves of [`WAITING_BYTES_MAX`]. One large record must not put the log behind.
+/// A small memory budget lowers [`WAITING_BYTES_MAX`], but not below this many bytes. Otherwise a single large record
+/// that waits for the disk could cause writes to be refused.
 pub(crate) const WAITING_BYTES_MIN: u64 = 16 << 20;
 /// Largest body of a log record.
 pub(crate) const RECORD_BYTES_MAX: usize = PEER_BODY_BYTES_MAX;

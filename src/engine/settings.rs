@@ -5,7 +5,8 @@ use gtstore_protocol::mutant::Planted;
 /// How an engine is set up.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// The first capacity of the value cache, and the limit of memory-only values, in bytes.
+    /// The initial capacity of the value cache, in bytes. It is also the limit on the bytes of all values of
+    /// memory-only keyspaces.
     pub cache_bytes: usize,
     /// Segment size in bytes. A segment is sealed at between 75 % and 100 % of it.
     pub segment_bytes: u64,

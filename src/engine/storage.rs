@@ -20,7 +20,8 @@ pub enum FileName {
     ManifestDraft,
     /// The directory's cluster, node, disk id and incarnation.
     Identity,
-    /// An empty file that records a failed sync, where [`Identity`](Self::Identity) could not be written.
+    /// An empty file whose existence tells the next start that a sync has failed. It is created only if the failure
+    /// could not be recorded in the [`Identity`](Self::Identity) file.
     SyncFailed,
     /// The latest cluster table.
     Table,

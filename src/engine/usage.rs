@@ -37,8 +37,9 @@ pub struct MemoryUse {
 }
 
 impl Engine {
-    /// Sets the capacity of the cache, to at least 1 MiB unless it was opened smaller than 4 MiB. [`work`](Self::work)
-    /// frees any excess in steps of that size. The limit of memory-only values does not change.
+    /// Sets the capacity of the value cache, in bytes. The minimum is four chunks, which is 1 MiB unless the engine was
+    /// opened with a cache of under 4 MiB. [`work`](Self::work) evicts any excess, about four chunks per turn. The
+    /// limit on the values of memory-only keyspaces does not change.
     pub fn set_cache_bytes(&mut self, bytes: u64) {
         self.index.set_cache_bytes(usize::try_from(bytes).unwrap_or(usize::MAX));
     }
@@ -60,7 +61,7 @@ impl Engine {
         self.index.is_full() || self.valueless.is_full
     }
 
-    /// Lowers the disk's longest backlog to suit the node's memory budget.
+    /// Lowers the limit on the bytes of log records that may wait for the disk, to suit the node's memory budget.
     pub fn limit_backlog(&mut self, budget: Budget) {
         self.log.waiting_bytes_max = (budget.scale(WAITING_BYTES_MAX as usize) as u64).max(WAITING_BYTES_MIN);
     }

@@ -72,7 +72,8 @@ impl Budget {
         if spent / CLOCK_STEPS == before / CLOCK_STEPS { Ok(()) } else { self.check_clock() }
     }
 
-    /// Raises the limit of the current run, and with it the time that the clock grants.
+    /// Raises the running script's limit on work by `steps`. Its time limit is derived from that limit, and so rises
+    /// too.
     pub fn grant(&self, steps: usize) {
         self.0.steps_max.set(self.0.steps_max.get().saturating_add(steps));
     }

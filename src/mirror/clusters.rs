@@ -21,7 +21,8 @@ pub enum Side {
 pub enum Wait {
     /// The timeout of an ordinary client, which turns to another node if its node is silent.
     Usual,
-    /// The calls stay with their node for the whole timeout, because they may be what keeps the link busy.
+    /// The calls wait for the whole timeout, and are not retried at another node. A late reply may only mean that these
+    /// calls themselves have saturated the link.
     Patient { timeout_ms: u32 },
 }
 

@@ -168,8 +168,9 @@ impl Ends<'_> {
         Ok(())
     }
 
-    /// Counts the source's silence from now on. This is due when the source has answered, and also after a wait for the
-    /// target, during which the mirror has not listened. A promotion does not wait for a source that seems silent.
+    /// Restarts the timer after which a source that has not answered counts as lost. A promotion does not wait for such
+    /// a source. Call this when the source has answered, and also after waiting for the target, because the mirror has
+    /// not listened to the source meanwhile.
     pub(crate) fn restart_silence(&mut self) {
         self.lease.heard_at = self.clusters.now().mono;
     }

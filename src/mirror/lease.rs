@@ -37,8 +37,8 @@ pub(crate) struct Lease {
     pub(crate) record: Record,
     record_version: u64,
     save_at: Instant,
-    /// When the source last had something for the copy or was known to have nothing, or when the mirror last waited for
-    /// the target.
+    /// The time from which the source's silence is measured. It is the last time that the source answered, or that the
+    /// mirror waited for the target and so was not listening to the source.
     pub(crate) heard_at: Instant,
 }
 

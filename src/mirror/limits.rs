@@ -40,8 +40,8 @@ pub const ROUND_CALLS_MAX: usize = 2048;
 pub(crate) const CALL_BYTES: usize = 128;
 /// The assumed size of the reply to a get.
 pub(crate) const GET_BYTES: usize = 16 << 10;
-/// The maximum number of keys that are read from the source together, beside its watch. Each value may have a megabyte,
-/// and all of them are in memory at once.
+/// The maximum number of keys that the mirror fetches from the source at once with gets, as opposed to receiving them
+/// from the watch. Each value may have a megabyte, and all of them are in memory at once.
 pub(crate) const SOURCE_GETS_MAX: usize = 32;
 /// The number of keys that the source must lack before the mirror suspects a loss. A small keyspace, such as a few
 /// queues, often replaces all its keys while a mirror is away.

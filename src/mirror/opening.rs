@@ -161,7 +161,9 @@ impl<'a> Ends<'a> {
             }
             record = Record::default();
         } else if !record.describes(&copy) {
-            // After a flush of the copy, its keys say nothing about a loss at the source.
+            // Start a new progress record. If the copy has been flushed or replaced, also drop `source_id`, which
+            // enables the check whether the source has lost keys. The copy's present keys did not come from the source,
+            // so they cannot show such a loss.
             record =
                 Record { source_id: record.source_id.filter(|_| record.copy == id), ..Record::default() };
         } else if source.loss > record.source_loss {

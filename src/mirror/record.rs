@@ -32,10 +32,12 @@ pub struct Record {
     pub(crate) copy_origin: Option<u64>,
     /// The epoch of the copy's latest loss of a majority that the mirror knows of, or 0.
     pub(crate) copy_loss: u64,
-    /// The epoch of the source's latest loss of a majority that the copy may reflect, or 0.
+    /// The epoch in which the source keyspace last lost a majority of its replicas, as far as the mirror has accepted
+    /// that loss; 0 if there was none. A higher epoch in the source's table means a new loss.
     pub(crate) source_loss: u64,
-    /// The keyspace id that the source had when the copy last caught up. A flush changes it, and so explains why the
-    /// source lacks keys. It is `None` while the copy may be overwritten in any case.
+    /// The keyspace id that the source had when the copy last caught up. A flush changes the id, so a different id
+    /// shows that keys are missing at the source because of a flush, and not because of data loss. `None` turns the
+    /// check for such a loss off, as with `--replace`.
     pub(crate) source_id: Option<u64>,
     /// The copy has every change from before this time.
     pub complete_until: Option<String>,

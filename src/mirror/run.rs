@@ -78,8 +78,9 @@ pub fn mirror(clusters: &mut dyn Watching, settings: &Settings) -> Error {
     let mut first_saved_by_another = None;
     loop {
         let Err(error) = take_turn(clusters, settings, &holder, &mut replaces);
-        // `--replace` is meant for the copy as it is now. It lapses once another mirror is seen to keep that copy, or
-        // a mirror that stands by for months would undo every safeguard when it takes over.
+        // `--replace` allows overwriting the copy as it was when this process started. Cancel it once another mirror is
+        // seen to update the copy's progress record. Otherwise a standby mirror that takes over months later would
+        // still skip the checks that protect the copy.
         if replaces
             && error == lock_is_held()
             && let Ok(answer) = call(clusters, Side::Target, Call::Get { item: record_of(&settings.copy) })
@@ -224,8 +225,9 @@ impl<'a, 'b> Turn<'a, 'b> {
         }
         self.position = batch.position.or(self.position.take());
         self.advance(asked, batch.lag_ms, is_synced)?;
-        // A key that was just deleted from the copy may have been reported by the watch from another owner at the
-        // source. If it came back with that value, the watch would drop the event as a duplicate, so it is restarted.
+        // In an eventual keyspace, a key was deleted from the copy because one owner at the source lacked it, but the
+        // watch may already have reported it from another owner. If the key reappeared with the same value, the watch
+        // would drop that event as a duplicate. So the watch is restarted.
         if strays > 0 && !self.ends.source.keyspace.id.is_strong() { self.watch_source() } else { Ok(()) }
     }
 

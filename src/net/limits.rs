@@ -44,11 +44,13 @@ pub(crate) const ARRIVING_BYTES_MAX: usize = 256 << 20;
 /// are not read from, and very slow readers are disconnected. Above the cap, the client with the largest backlog is
 /// disconnected.
 pub(crate) const UNREAD_BYTES_MAX: usize = 512 << 20;
-/// A client counts as reading for this long after it has read [`UNREAD_BYTES_MIN`].
+/// When unread replies exceed their cap and the node has memory to spare, a client is not disconnected if it has read
+/// [`UNREAD_BYTES_MIN`] within this time.
 pub(crate) const READS_FOR: Duration = Duration::from_secs(1);
 /// Most bytes of empty buffers that all clients' connections keep for reuse. Each may keep an equal share.
 pub(crate) const KEPT_BYTES_MAX: usize = 256 << 20;
-/// A client that has sent less of a request than this is not closed to free memory.
+/// When the node is short of memory, it closes clients whose requests have arrived only in part. A client is spared if
+/// its partial request has at most this many bytes.
 pub(crate) const SENDER_SPARED_BYTES: usize = 4 << 10;
 /// While unread replies are over half of their cap, a client must read [`UNREAD_BYTES_MIN`] within this time.
 pub(crate) const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);

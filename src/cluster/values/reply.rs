@@ -88,7 +88,8 @@ impl Reply {
         if let Self::Error(error) = self { Some(error.fate) } else { None }
     }
 
-    /// The reply to EXEC, if a limit has refused one of its commands with this error.
+    /// Turns the error of a command that has exceeded a limit inside a MULTI into the reply to EXEC, by adding that the
+    /// whole MULTI was discarded.
     #[must_use]
     pub fn discarding_multi(self) -> Self {
         let Self::Error(error) = self else { return self };

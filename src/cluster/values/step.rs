@@ -13,9 +13,10 @@ use gtstore_protocol::ring::Level;
 /// What one atomic step may read, change and answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct StepLimits {
-    /// The size of a long step; 0 for a short one.
+    /// The bytes that a long step may read, change or answer, from which its other limits are derived. It is 0 for a
+    /// short step.
     long_bytes: usize,
-    /// The largest page, which bounds one element of a collection.
+    /// The largest B-tree page of a collection, in bytes. It also limits the size of one element.
     page_bytes_max: usize,
 }
 
@@ -33,8 +34,9 @@ impl StepLimits {
         }
     }
 
-    /// The limits of a long step of this size; `None` if they would allow no more than those of a short one, or if the
-    /// cluster has servers that could not read its frame.
+    /// The limits of a long step that may use `long_bytes` bytes. Returns `None` if those limits would be no higher
+    /// than a short step's, or if the cluster is below feature level 11, whose older servers could not read so large a
+    /// Paxos proposal.
     #[must_use]
     pub fn long(level: Level, long_bytes: usize) -> Option<Self> {
         (level >= Level::ELEVEN && long_bytes > PAGES_WRITTEN_BYTES_MAX)
@@ -46,7 +48,8 @@ impl StepLimits {
         self.long_bytes > 0
     }
 
-    /// The limit on some bytes for which a short step has the limit `short`.
+    /// Adapts a limit in bytes to this step. `short` is the limit for a short step, and a long step raises it to
+    /// `long_bytes` if that is larger.
     #[inline]
     #[must_use]
     pub fn bytes(self, short: usize) -> usize {
@@ -72,7 +75,8 @@ impl StepLimits {
         REDIS_STEPS_MAX.max(self.long_bytes.saturating_mul(LONG_STEPS_PER_BYTE))
     }
 
-    /// The most memory of a script for which a short step has the limit `short`. Lua needs room for its garbage too.
+    /// The most bytes of memory that a script may use, where `short` is the limit for a short step. A long step raises
+    /// it to twice `long_bytes`, because Lua needs room for its garbage too.
     pub(crate) fn script_bytes(self, short: usize) -> usize {
         short.max(2 * self.long_bytes)
     }

@@ -14,7 +14,8 @@ use crate::shards::next_shard;
 use gtstore_protocol::types::Shard;
 use smallvec::SmallVec;
 
-/// Where a pass goes on. Keys that shift past it between two turns are left to a later pass.
+/// The shard and hash table slot at which defragmenting resumes in the next turn. Keys that move to an earlier slot
+/// between two turns are missed, and are left to a later pass.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Cursor {
     pub(crate) shard: Shard,
@@ -22,7 +23,8 @@ pub(crate) struct Cursor {
 }
 
 impl Cursor {
-    /// Goes on in the table of `shard`, the first that has keys from the cursor on. Returns the next position.
+    /// Continues defragmenting in the hash table of `shard`, which must be the first non-empty shard at or after the
+    /// cursor. Visits up to `looks` slots, and returns the position at which to resume.
     pub(crate) fn advance(
         self,
         shard: Shard,

@@ -1,8 +1,9 @@
 //! Takes the expired values of eventual keyspaces out of the cache and out of their keyspace's size.
 //!
-//! Such a value stays in the index and the log until it is reaped, because this node's clock may be wrong. This sweep
-//! destroys nothing, so it can follow that clock in both directions. Strong keys are deleted by their leader instead.
-//! A memory-only value is in no log, so the sweep only names it, and only if its memory is needed.
+//! An expired value stays in the index and the log until it is reaped, because this node's clock may be wrong. This
+//! sweep destroys no data, so it can follow that clock in both directions. Strong keys are deleted by their leader
+//! instead. A memory-only value has no copy in the log, so the sweep does not remove it. If memory is short, the sweep
+//! reports its key to the caller, which may free the value.
 //!
 //! ```text
 //! resting --a value has expired, or the clock was set back--> sweeping the shards that this concerns --> resting
@@ -20,8 +21,9 @@ use gtstore_protocol::types::{Instant, Key, KeyspaceId, Now, Shard, WallMs};
 use gtstore_protocol::version::Sibling;
 use std::cmp::Ordering;
 
-/// The wall time up to which a shard's values are treated as expired. A sweep changes it key by key, so each key is
-/// taken out of the shard's sums exactly as it was put in, and no entry needs a mark.
+/// The wall time up to which a shard's values are treated as expired, and so are left out of its key and byte counts. A
+/// sweep applies the new time key by key, in the order of their hash tags. So a key's tag shows which time it was
+/// counted with, and index entries need no flag for that.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Horizon {
     /// The time of the last complete sweep, and when the next is due.
@@ -31,7 +33,7 @@ pub(super) struct Horizon {
     tag: u32,
 }
 
-/// Says whether a sweep would change anything.
+/// The times from which it follows whether another sweep for expired values is needed.
 #[derive(Clone, Copy, Debug, Default)]
 struct Schedule {
     /// The latest time up to which a value is treated as expired.
@@ -59,11 +61,12 @@ struct Slice {
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
     schedule: Schedule,
-    /// The shard at which a sweep in progress goes on, and the keys that it has visited.
+    /// The shard at which the sweep in progress resumes; `None` between sweeps. `visited` counts the keys that this
+    /// sweep has visited.
     pub(super) at: Option<Shard>,
     visited: u64,
     rest_until: Instant,
-    /// Whether the values that expired before the start have been found.
+    /// Whether a first sweep has found the values that had already expired when the engine was opened.
     pub(super) has_caught_up: bool,
 }
 
@@ -118,7 +121,7 @@ impl Index {
                 self.expiry.has_caught_up = true;
                 return slice.pinned;
             }
-            // The sweep gathers the schedule anew from the shards.
+            // Start a sweep. Reset the overall schedule, which the sweep rebuilds from the schedules of the shards.
             (self.expiry.schedule, self.expiry.visited) = Default::default();
             self.expiry.at = Some(Shard::default());
         }
@@ -158,7 +161,8 @@ impl Index {
         }
         let mut last = None;
         for (tag, handle) in shelf.after(std::mem::take(&mut horizon.tag), |_| Ordering::Greater) {
-            // Stop only between different tags, because the horizon changes at a tag.
+            // Never pause between two keys with the same hash tag. The sweep's progress is stored as a tag, so all keys
+            // with one tag must be counted with the same expiry time.
             if last.replace(tag).is_some_and(|last| last != tag) && slice.looks == 0 {
                 horizon.tag = tag;
                 break;

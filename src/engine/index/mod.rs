@@ -208,7 +208,8 @@ impl Index {
         }
     }
 
-    /// Makes a shard that has grown keep the leaves of its hash tree.
+    /// Computes the leaves of a shard's hash tree, and stores them from now on. This is done once the shard has too
+    /// many keys to compute the leaves on demand.
     #[cold]
     fn store_leaves(&mut self, shard: Shard) {
         let leaves = self.leaves(shard);
@@ -314,7 +315,8 @@ impl Index {
         self.cache.follow_log(end, now);
     }
 
-    /// Sets [`Pool::prefers_heap`](pool::Pool::prefers_heap) for entries and values.
+    /// Sets whether new memory for entries and values comes from the allocator's heap instead of from separately mapped
+    /// blocks: see [`Pool::prefers_heap`](pool::Pool::prefers_heap).
     pub(super) fn prefer_heap(&mut self, prefers_heap: bool) {
         self.arena.pool.prefers_heap = prefers_heap;
         self.cache.prefer_heap(prefers_heap);

@@ -60,8 +60,9 @@ pub struct Pool {
     holders: Vec<Option<u32>>,
     /// The buffer that was freed last is used first, because it may still be in the processor's cache.
     free: Vec<Buffer>,
-    /// Whether to grow by single buffers from the allocator's heap. That uses up what the heap has kept of other freed
-    /// memory, which matters to a node that is low on memory.
+    /// Whether the pool grows by single buffers from the allocator's heap, instead of by mapping new blocks. That
+    /// reuses memory which the process has freed but the allocator has kept, so a node that is low on memory takes less
+    /// from the system.
     pub prefers_heap: bool,
 }
 
@@ -116,8 +117,9 @@ impl Pool {
         self.spare_block().is_some()
     }
 
-    /// The first place of the newest block, if the others have room for its contents. Some buffers must stay free, or a
-    /// single page that comes and goes would allocate a block each time.
+    /// If the newest block can be freed, returns the number of its first buffer. The older blocks must have room for
+    /// its contents, and some buffers to spare. Otherwise allocating and freeing a single page over and over would map
+    /// and unmap a block each time.
     fn spare_block(&self) -> Option<usize> {
         self.blocks.last().copied().filter(|first| self.free.len() > (self.holders.len() - first) * 5 / 4)
     }
@@ -143,8 +145,10 @@ impl Pool {
     }
 }
 
-/// An empty block with room for `bytes`. glibc maps a block of [`POOL_BLOCK_BYTES_MAX`] separately, and it stays so
-/// when it is made smaller. With another allocator, or without the address space, this is an ordinary allocation.
+/// Allocates an empty block with room for `bytes`, which goes back to the system when it is freed. glibc gives an
+/// allocation of [`POOL_BLOCK_BYTES_MAX`] its own `mmap`, and keeps that mapping when the allocation shrinks. So that
+/// size is allocated first, and then shrunk. With another allocator, or if address space is short, this is an ordinary
+/// allocation.
 fn mapped(bytes: usize) -> BytesMut {
     let mut block = Vec::<u8>::new();
     if block.try_reserve_exact(POOL_BLOCK_BYTES_MAX).is_ok() {

@@ -39,7 +39,8 @@ impl Engine {
         sectors.iter().filter_map(|sector| shelves.get(usize::from(sector.0))).map(|it| it.weight.bytes).sum()
     }
 
-    /// Whether the sizes have stopped counting the values that expired before the engine was opened.
+    /// Whether the first sweep for expired values has finished since the engine was opened. Until then, the sizes of
+    /// shards may still include values that had expired before it was opened.
     #[must_use]
     pub fn has_found_expired(&self) -> bool {
         self.index.expiry.has_caught_up

@@ -43,7 +43,8 @@ pub(crate) struct Appender {
     /// The log positions up to which everything is known to be written (`written_position`) and synced (`watermark`).
     written_position: u64,
     watermark: u64,
-    /// Unwritten bytes at which the log is behind.
+    /// The limit on the bytes of records that wait to be written. Beyond it, the node refuses writes until the disk has
+    /// caught up.
     pub(crate) waiting_bytes_max: u64,
 }
 

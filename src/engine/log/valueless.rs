@@ -159,7 +159,8 @@ impl ValuelessRecords {
         self.defragmenting.is_some() || self.arena.pool.can_shrink()
     }
 
-    /// Sets [`Pool::prefers_heap`](crate::index::pool::Pool::prefers_heap) for the keys.
+    /// Sets whether new memory for the keys comes from the allocator's heap instead of from separately mapped blocks:
+    /// see [`Pool::prefers_heap`](crate::index::pool::Pool::prefers_heap).
     pub(crate) fn prefer_heap(&mut self, prefers_heap: bool) {
         self.arena.pool.prefers_heap = prefers_heap;
     }
@@ -255,7 +256,9 @@ impl ValuelessRecords {
     }
 }
 
-/// The low half of a key's hash. Keys are reaped in the order of the high half, which would crowd one end of a table.
+/// The tag that orders a key in these hash tables: the low 32 bits of its hash. The index uses the high 32 bits, and
+/// tombstones are removed in the index's order. With the same tag here, their keys would all be inserted at one end of
+/// a table.
 fn tag_of(key: &[u8]) -> u32 {
     XxHash3_64::oneshot(key) as u32
 }

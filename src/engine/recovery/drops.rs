@@ -1,9 +1,10 @@
 //! Finds dropped shards before the replay, so that their old keys are not loaded.
 //!
-//! Replay holds a shard's old keys until it reaches the record that drops them. Compaction can move that record behind
-//! the keys that the node has stored in their place, and both together may not fit into its memory. A moved record lies
-//! after a gap between segments, in the part of the log that the manifest calls durable. No recovery cuts that part, so
-//! only it is searched. This changes no file, and what damage hides from it costs only memory.
+//! Replay keeps a shard's old keys in memory until it reaches the record that drops the shard. Compaction can move that
+//! record to a later log position than the keys that the node has stored since the drop. The old and the new keys
+//! together may not fit into memory. A moved record lies after a gap between segments, in the part of the log that the
+//! manifest lists as durable. Recovery never truncates that part, so only that part is searched. The search changes no
+//! file. If damage hides a drop from it, the replay only needs more memory.
 
 use crate::log::index_file;
 use crate::log::manifest::Manifest;

@@ -162,8 +162,9 @@ pub fn recover(
     recover_noting_holes(storage, segment_bytes, planted, &mut |_| Ok(()), each)
 }
 
-/// Is called before recovery cuts a tail that has a hole, which removes the only sign that written data was lost. It
-/// may be called more than once.
+/// A callback that recovery calls before it truncates a tail with a hole, that is, a tail in which the system has lost
+/// written data. Truncating removes the only evidence of that loss, so the callback must record it. It may be called
+/// more than once.
 type NoteHole<'a, S> = &'a mut dyn FnMut(&mut S) -> io::Result<()>;
 
 /// Like [`recover`], and calls `note_hole` before a tail with a hole is cut.

@@ -77,7 +77,8 @@ impl Engine {
                     engine.index.prefetch(group.iter().filter_map(key_of).map(|key| (key, Prefetch::Leaf)));
                 }
                 group.iter().filter(|record| !drops.voids(record)).for_each(|record| engine.replay(record));
-                // The node that wrote the log gave the memory of removed keys back, and may have used it for others.
+                // Free the memory of removed keys during the replay, as the node did while it wrote this log. Otherwise
+                // the replay could need more memory than the running node ever did.
                 engine.index.defragment();
                 engine.valueless.defragment();
             },

@@ -87,7 +87,8 @@ fn scattered_removals_give_memory_back_and_the_other_keys_keep_their_values() {
         bench.shrink();
         assert!(bench.engine.index.resident_bytes() < full / 3, "{:?}", bench.engine.memory());
         assert!((10..=keys).step_by(10).all(|number| bench.is_cached(number)));
-        // The cache finds the entries where they now are, when it evicts their values.
+        // Force evictions, to check that the cache can still find each value's index entry after defragmenting has
+        // moved the entries.
         bench.engine.set_cache_bytes(0);
         (1..=200).for_each(|seq| drop(bench.merge(SHARD, &format!("large{seq}"), keys + seq, value(10_000))));
         bench.turn();
@@ -247,7 +248,7 @@ fn a_start_loads_no_key_of_a_dropped_shard_although_compaction_has_moved_the_dro
     let settings = EngineSettings { segment_bytes: 1 << 20, ..roomy_settings() };
     let mut bench = Bench::open_with(SimDisk::default(), settings);
     (1..=10_000).for_each(|number| bench.store(number, None, Durability::Sync));
-    // This value keeps the first segment.
+    // This value stays live, so that compaction does not remove the first segment.
     bench.write(OTHER, &key(1), 1, value(500_000));
     bench.engine.drop_shelf(SHARD);
     let drop_at = |bench: &Bench| bench.engine.shelf_records.get(&SHARD).unwrap().1.position;

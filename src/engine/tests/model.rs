@@ -77,7 +77,8 @@ impl Model {
         assert_eq!(found.as_ref(), self.objects.get(&number), "key {number}");
     }
 
-    /// Changes most keys, and removes `forgets` of a thousand. The disk lags, so some cached values are not on it yet.
+    /// Runs random reads, writes and removals that touch most keys. Of every thousand changes, about `forgets` remove
+    /// the key. The disk lags, so some cached values are not on it yet.
     fn wave(&mut self, forgets: u64) {
         for step in 0..2 * KEYS {
             let number = self.rng.below(KEYS);

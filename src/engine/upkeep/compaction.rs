@@ -55,7 +55,8 @@ const MOVES_PER_TURN: usize = 1000;
 /// into garbage by itself. It allows three such records per stored key; a steady stream of short-lived keys needs one
 /// or two.
 const FORGOTTEN_TIMES_WHILE_SHRINKING: u64 = 3 * KEYS_PER_FORGOTTEN;
-/// The number by which that limit is divided while the node refuses puts for lack of memory.
+/// While the node refuses puts for lack of memory, the limit on records that mark keys as removed is divided by this
+/// number. Each such record takes memory until it is compacted away.
 const FORGOTTEN_PART_WITHOUT_MEMORY: u64 = 4;
 /// The most segments removed per manifest update, so that removal does not stall the log for long.
 const REMOVED_AT_ONCE: usize = 8;
@@ -289,7 +290,8 @@ impl Engine {
             Pause::Syncing { end, .. } => self.log.end() >= end || self.is_tight(),
             Pause::Resting { until, end } => now >= until || self.log.end() >= end,
         };
-        // Rewritten records wait for the disk in memory, and must leave half of the log's backlog to clients.
+        // Rewritten records stay in memory until they are written, and count toward the limit on unwritten log bytes.
+        // Compaction may use only half of that limit, so that it does not cause client writes to be refused.
         if is_over
             && !self.compaction.is_behind()
             && self.compaction.moved_bytes < self.log.waiting_bytes_max / 2

@@ -38,7 +38,7 @@ pub(crate) struct Copier {
     debts: BTreeSet<Key>,
     /// The keys that the current call of `copy` has changed in the copy.
     changed: Vec<Key>,
-    /// The number of keys that the source lacked when the full copy began, if they were counted.
+    /// The number of keys that the copy had and the source lacked when the full copy began; 0 if they were not counted.
     counted_strays: u64,
 }
 
@@ -54,8 +54,8 @@ enum State {
     /// The key's values. The list is empty if the key does not exist.
     Values(Vec<Version>),
     Collection,
-    /// A string that the watch did not send with its event. It is read like a collection, and may be far larger than
-    /// the first read of a collection.
+    /// A string whose value the watch did not send with its event. It is fetched with the request that reads
+    /// collections, and may be far larger than the bytes that such a request first asks for.
     LongString,
 }
 
@@ -144,7 +144,8 @@ impl Copier {
             }
         }
         if has_repaired {
-            // The cause may be a size limit that the copy has been given, at which it would evict the keys again.
+            // Keys of the copy had to be repaired. Check whether the copy has been given a size limit, because it would
+            // then evict those keys again after every repair.
             ends.check_copy()?;
         }
         Ok(may_differ)

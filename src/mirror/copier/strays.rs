@@ -36,9 +36,10 @@ impl Copier {
         Ok(())
     }
 
-    /// Deletes the keys of the copy that the source lacks, and returns their number. The source may lose keys at any
-    /// time, so the check for a loss is repeated whenever there are many more than it counted. The margin grows, so
-    /// that steady deletes at the source cannot keep this from finishing.
+    /// Deletes the keys of the copy that the source lacks, and returns their number. The source may lose data while
+    /// this runs. So if a pass finds more such keys than `check_for_loss` has counted, plus a margin, it stops and that
+    /// check is repeated. The margin doubles each time, so that steady deletes at the source cannot keep this from
+    /// finishing.
     pub(crate) fn delete_strays(&mut self, ends: &mut Ends<'_>) -> Result<u64, Error> {
         let (mut deleted, mut margin) = (0, SUSPICIOUS_STRAYS_MIN);
         loop {

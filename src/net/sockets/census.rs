@@ -8,8 +8,8 @@ use gtstore_protocol::wire::hello::Role;
 use std::time::Instant;
 
 impl Net {
-    /// The statistics of each client connection, as a group of one. The user's name is left empty for the caller to
-    /// fill.
+    /// The statistics of each client connection, each as a `ClientGroup` that has only this connection. The user's name
+    /// is left empty for the caller to fill.
     pub fn clients(&self) -> impl Iterator<Item = (ConnId, ClientGroup)> {
         let now = Instant::now();
         self.open_conns().filter_map(move |(id, conn)| {

@@ -405,7 +405,8 @@ impl Conn {
         }
         let has_backlog = !self.queue.is_empty();
         if has_backlog {
-            // A backlog may stay for long, and only its length counts against the cap.
+            // Free the buffer's unused capacity before it joins the queue. It may stay there for long, and the cap on
+            // unsent bytes counts only its length, not its capacity.
             self.writer.shrink_to_fit();
         }
         self.writer.take(|chunk| {
@@ -413,7 +414,8 @@ impl Conn {
             self.queue.push_back(chunk);
         });
         if has_backlog {
-            // A buffer of a guessed size would be shrunk next time, and leave a hole in the heap that no chunk fits.
+            // Keep no preallocated buffer while there is a backlog. The next write would shrink it as above, and the
+            // freed remainders would fragment the heap.
             self.writer.release_above(0);
         }
         self.forget(written);

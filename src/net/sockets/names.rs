@@ -119,7 +119,8 @@ impl Names {
         let found = match found {
             Ok(addrs) => {
                 if self.known.len() >= NAMES_MAX {
-                    // Most entries are of former members. The others are soon resolved again.
+                    // The cache is full, so empty it. Most of its names belong to nodes that have left the cluster, and
+                    // the others are resolved again when they are next dialed.
                     self.known.clear();
                 }
                 let in_turn = self.in_turn(&addrs);

@@ -48,7 +48,8 @@ pub(super) struct Room {
     pub(super) frame_timeout: Duration,
     pub(super) unread_max: usize,
     pub(super) unread_timeout: Duration,
-    /// Up to this many bytes of unread replies, a client that reads is not closed.
+    /// While the unread replies of all clients together take at most this many bytes, a client that is still reading
+    /// its replies is not disconnected.
     readers_max: usize,
     /// The largest empty buffer that a client's connection keeps.
     pub(super) kept_max: usize,
@@ -117,7 +118,8 @@ impl Net {
     /// Lowers the caps on buffers to suit a memory budget. The next flush closes the clients that are over them.
     pub fn set_budget(&mut self, Allowance { buffers: budget, readers_bytes }: Allowance) {
         self.room.readers_max = usize::try_from(readers_bytes).unwrap_or(usize::MAX).min(UNREAD_BYTES_MAX);
-        // A connection has two buffers, one of which a Redis session may hold.
+        // Split the memory for empty buffers evenly. Each connection has two buffers; for a Redis connection, its
+        // session may hold one of them.
         self.room.kept_max = budget.cap(KEPT_BYTES_MAX) / (2 * self.conns.len()).max(1);
         if std::mem::replace(&mut self.room.budget, budget) != budget {
             self.room.arriving_max = budget.cap(ARRIVING_BYTES_MAX);
@@ -220,7 +222,8 @@ impl Net {
         }
         self.room.unread_sweep_at = now + SWEEP_EVERY.min(self.room.unread_timeout);
         while self.room.unread > self.room.unread_max {
-            // The longer the backlog, the less time a client has to read on.
+            // `patience` is how long a client may take to read its minimum of replies before it is disconnected. The
+            // more unread replies all clients have together, the shorter that time is.
             let patience = match self.room.unread {
                 unread if unread > bytes_max => Duration::ZERO,
                 unread if unread > full_bytes => READS_FOR.min(timeout),

@@ -44,7 +44,8 @@ impl<'a> Payload<'a> {
         if CHECKSUM.checksum(covered) != u64::from_le_bytes(*checksum) {
             return Err(Flaw::Footer);
         }
-        // What modules have attached is skipped here, and is never worth more than a millisecond.
+        // Reading the type also skips any metadata that Redis modules have attached to the key. That work is limited to
+        // a million steps, which is about a millisecond.
         let steps = 1_000_000;
         let (number, value_type) =
             read_type(&mut Reader::new(&mut value, server, steps)).map_err(Flaw::Type)?;
@@ -73,7 +74,7 @@ fn read_type(reader: &mut Reader<'_>) -> io::Result<(u8, Type)> {
     Ok((number, reader.type_of(number)?))
 }
 
-/// The payload of a value. It names the oldest version that has its encoding.
+/// Builds the DUMP payload of a value. Its footer has the oldest RDB version that supports the value's encoding.
 #[must_use]
 pub fn write(value: &Encoded) -> Vec<u8> {
     seal(&[&[value.number][..], &value.bytes].concat(), value.version)

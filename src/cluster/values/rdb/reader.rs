@@ -47,7 +47,8 @@ impl<'a> Reader<'a> {
         self.string_within(LARGE_VALUE_BYTES_MAX)
     }
 
-    /// Like [`string`](Self::string), for one into which several are packed.
+    /// Like [`string`](Self::string), but for a string that holds many packed entries, such as a listpack. Such a
+    /// string has a size limit of its own.
     pub(super) fn packed_string(&mut self) -> io::Result<Option<Bytes>> {
         self.string_within(RDB_PACKED_BYTES_MAX)
     }

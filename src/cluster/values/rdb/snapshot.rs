@@ -22,7 +22,7 @@ pub struct Snapshot<'a> {
     has_module_data: bool,
 }
 
-/// What a snapshot has.
+/// One item that is read from an RDB file.
 #[derive(Debug)]
 pub enum Item {
     /// A key, whose value [`Snapshot::read_value`] reads.
@@ -145,8 +145,9 @@ impl<'a> Snapshot<'a> {
 }
 
 impl SnapshotWriter {
-    /// Writes the header. For Redis it names the version of Redis 7.0, since later keys are not known yet. Newer
-    /// releases load their own encodings under any header.
+    /// Writes the file's header. For Redis, the header always has the RDB version of Redis 7.0, because it is not known
+    /// yet which encodings the keys will need. Newer releases of Redis load their newer encodings whatever version the
+    /// header has.
     pub fn begin(server: Server, out: &mut Vec<u8>) -> Self {
         let header = match server {
             Server::Redis => format!("REDIS{STREAM_VERSION:04}"),

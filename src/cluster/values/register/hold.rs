@@ -34,7 +34,8 @@ pub(super) enum Hold {
     },
 }
 
-/// Says that an attempt at a transaction may commit writes to a key. Meanwhile the value neither changes nor expires.
+/// A transaction's lock on a key. The attempt that holds it may still commit writes to the key, so the value neither
+/// changes nor expires while the lock is set.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Lock {
     /// The attempt that holds the lock.

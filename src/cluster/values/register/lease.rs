@@ -1,9 +1,9 @@
 //! The lease of a key that clients use as a distributed lock. It is a length of time, counted by the monotonic clock of
 //! the key's leader, so that no wall clock can end or prolong it.
 //!
-//! The register keeps what is left of it, and on whose clock. Another leader cannot know how much has passed since, and
-//! goes on from there. So a lease never ends early, and a change of leader prolongs it by the time since it was last
-//! written. The key's expiry only shows the lease to readers.
+//! The register stores the remaining time, and which leader's clock has measured it. A new leader cannot know how much
+//! time has passed since then, so it counts down from the stored remainder. So a lease never ends early, and a change
+//! of leader prolongs it by the time since it was last written. The key's expiry only shows the lease to readers.
 
 use super::{Register, Rules};
 use crate::limits::LEASE_COUNTED_MS;

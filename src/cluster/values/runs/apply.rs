@@ -34,7 +34,8 @@ use std::mem::take;
 
 /// An estimate of the bytes that a changed key takes in a Paxos proposal, besides its name and its value.
 const ENTRY_BYTES: usize = 64;
-/// Most bytes of replies, which leaves room for their table and a last error.
+/// The most bytes of replies in one batch. The rest of the batch's reply is reserved for the table that says which
+/// replies belong to which connection, and for one final error.
 const REPLY_BYTES_MAX: usize = REDIS_BATCH_REPLY_BYTES_MAX - 8 * REDIS_BATCH_RUNS_MAX - 256;
 
 /// The result of a batch.
@@ -45,7 +46,8 @@ pub struct Ran {
     /// Each changed key once: its position in [`Batch::keys`] or among the fetched keys behind those, and its
     /// value or none if it is deleted.
     pub changes: Vec<(usize, Option<Stored>)>,
-    /// Whether a limit has refused a command that a [long step](crate::step) may allow.
+    /// Whether a command was refused for exceeding a limit, but may succeed if it is run again with the higher limits
+    /// of a [long step](crate::step).
     pub needs_long_step: bool,
 }
 
@@ -395,7 +397,9 @@ impl<'a> State<'a> {
         if let Some(error) =
             refusal.as_ref().or(view.over_limit()).filter(|_| !is_full && !is_barred && lack.is_none())
         {
-            // A script that has run out of time or memory gets a long step only if its data has taken much of them.
+            // Decide whether to run the command again with higher limits (as a long step). That is done if it has
+            // exceeded a limit on size. A script that has run out of time or memory is run again only if it has done
+            // much work on stored data, as opposed to only computing.
             let has_earned = view.work().earned() >= REDIS_SCRIPT_STEPS_MAX / 2 && *error != KEYSPACE_FULL;
             self.needs_long_step |= has_earned || is_about_size(error);
         }
@@ -527,14 +531,14 @@ impl<'a> State<'a> {
     }
 }
 
-/// The listings that a single script has in place of its text: see
-/// [`Commands::push_listed`](super::Commands::push_listed).
+/// The results of KEYS, SCAN or DBSIZE that were collected for a script in advance. They are sent in place of the
+/// script's text, and only if it is the sole call: see [`Commands::push_listed`](super::Commands::push_listed).
 fn listings_of(calls: &[Call]) -> Listings {
     let [call] = calls else { return Listings::default() };
     Digest::in_call(call).and(call.args.last().cloned()).and_then(Listings::decode).unwrap_or_default()
 }
 
-/// Whether a reply is the error of a limit that grows with the size of a step.
+/// Whether a reply is the error of a size limit that is higher when the command is run again as a long step.
 #[inline]
 fn is_about_size(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(_))

@@ -112,8 +112,9 @@ impl Commands {
         }
     }
 
-    /// Adds a script with the listings of keys that it needs. They take the place of its text. From level 11 on, the
-    /// leader answers with a [`Lack`](crate::commands::Lack) if the script needs a further one.
+    /// Adds a script together with the results of KEYS, SCAN or DBSIZE that were collected for it (its listings). They
+    /// are encoded in place of the script's text. From feature level 11 on, the leader answers with a
+    /// [`Lack`](crate::commands::Lack) if the script needs a listing that was not sent.
     pub fn push_listed(&mut self, call: &Call, listings: &Listings) {
         let mut entry = self.blank(call.spec.name);
         self.put_call(call, &listings.encode(), &mut entry);

@@ -136,8 +136,8 @@ impl Batch {
         &self.keys
     }
 
-    /// The further keys that the leader must load if it has stopped after the first `count` keys, so that the command
-    /// which has needed the last of those has all its keys.
+    /// The leader may load only the first `count` keys of a batch, which can end in the middle of one command's keys.
+    /// Returns the remaining keys of that command, which the leader must load too.
     #[must_use]
     pub fn rest_of_command(&self, count: usize) -> &[BatchKey] {
         let end_of = |step: &Step| self.mentions[step.mentions.clone()].iter().map(|it| it.place + 1).max();

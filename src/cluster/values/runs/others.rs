@@ -38,7 +38,7 @@ pub(super) struct Others<'a> {
     pub(super) batch: &'a Batch,
     pub(super) now: WallMs,
     pub(super) keys: RefCell<Lent>,
-    /// The listings of keys that have come with a script.
+    /// The results of KEYS, SCAN or DBSIZE that were collected in advance and sent with a script.
     pub(super) listings: Listings,
 }
 
@@ -51,7 +51,8 @@ pub(super) struct Lent {
     pub(super) fetched: Vec<(usize, Reprieve)>,
     /// A command has needed something that is not available in this batch, such as a key that cannot be used now.
     pub(super) is_barred: bool,
-    /// The first listing that the script has needed beyond those that came with it.
+    /// The first KEYS, SCAN or DBSIZE result that the script has needed but that was not sent with it. The script must
+    /// run again once that result has been collected.
     pub(super) lack: Option<Lack>,
 }
 

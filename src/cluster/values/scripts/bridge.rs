@@ -133,8 +133,9 @@ impl<'b, 'v> Bridge<'b, 'v> {
         }
     }
 
-    /// Runs a command whose keys are loaded. Once a script has taken something out of a key, it may add data to a full
-    /// database. Workers take a job and note it elsewhere in one script, and could otherwise never drain their queue.
+    /// Runs a command whose keys are loaded. Once a script has removed data, for example with LPOP or DEL, its later
+    /// commands may add data even if the database is full. A queue's worker often pops a job and records it under
+    /// another key in one script, and could otherwise never drain a full queue.
     fn run_on_keys(&mut self, call: &Call) -> Reply {
         let may_take =
             call.access() != Access::Read && !needs_room(call) && !call.spec.flags.has(Flags::TIMES);
@@ -213,7 +214,8 @@ impl<'b, 'v> Bridge<'b, 'v> {
 
 const _: () = assert!(REDIS_SCRIPT_CALL_BYTES_MAX == 16 << 20 && REDIS_SCRIPT_PUBLISHED_BYTES_MAX == 4 << 20);
 
-/// Answers INFO with the lines that are the same at every node. The script may run at another than its client's.
+/// Answers INFO inside a script, with only the lines that are the same at every node. The script may run at a different
+/// node from the one that its client is connected to.
 fn info(names: &[Bytes]) -> Result<Reply, Reply> {
     let is_among = |name: &Bytes, all: &[&str]| all.iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()));
     let is_all = |name: &Bytes| is_among(name, &["default", "all", "everything"]);

@@ -222,7 +222,7 @@ fn in_a_full_database_a_script_may_add_only_after_it_has_removed_something() {
     assert_eq!(leader.ask(script("'del', 'job'")), Reply::OK);
     assert_eq!(Vec::from_iter(leader.keys.keys()), ["taken"]);
 
-    // The room is the script's alone, and not that of the MULTI around it.
+    // A script that has removed data may add data to a full database. The other commands of its MULTI may not.
     let (mut multi, remove) = (Commands::default(), "redis.call('del', 'taken')");
     leader.scripts.learn(remove.as_bytes()).unwrap();
     multi.push_multi(std::iter::empty(), [eval(remove), call(&["set", "more", "1"])].iter());

@@ -189,7 +189,8 @@ impl Flags {
     pub const SPLITS: Self = Self(1 << 6);
     /// The command moves an element from one list to another.
     pub const MOVES: Self = Self(1 << 7);
-    /// The command changes only TTLs. It needs no room, and makes none.
+    /// The command changes only TTLs. So it does not count as adding data to a full database, nor as removing data from
+    /// it.
     pub const TIMES: Self = Self(1 << 27);
     /// The command waits for a sorted set, and not for a list.
     pub const POPS_MEMBERS: Self = Self(1 << 23);

@@ -42,7 +42,8 @@ const CLIENT: &[Spec] = &[
     session("client|reply", 3, Own::Client).with(Flags::NO_MULTI),
     session("client|setinfo", 4, Own::Client),
     session("client|setname", 3, Own::Client),
-    // Tracking asks leaders for OBJECT NEXTEXPIRY.
+    // CLIENT TRACKING needs feature level 11, because it sends the keys' leaders OBJECT NEXTEXPIRY, which earlier
+    // releases do not have.
     session("client|tracking", -3, Own::Client).with(Flags::NO_MULTI).with(Flags::LEVEL_ELEVEN),
     session("client|trackinginfo", 2, Own::Client),
     operator("client|unblock", -3, Own::Client).with(Flags::WALKS),

@@ -110,10 +110,11 @@ pub struct Cache {
     current: Option<u32>,
     /// The memory of the chunks of small values.
     pool: Pool,
-    /// The log's end when it was last seen to grow, and the time of that.
+    /// The log's end position when it was last seen to grow. `grown_at` is the time of that. Together they show whether
+    /// the node is idle, in which case the cache is compacted further.
     log_end: u64,
     grown_at: Instant,
-    /// One part in this many of the cache may be removed values.
+    /// The cache is compacted while removed values take more than `1 / dead_parts` of its bytes.
     dead_parts: usize,
     /// `bytes` is the size of all chunks in the eviction queue. `live_bytes` counts only values that were not removed.
     bytes: usize,

@@ -28,7 +28,8 @@ impl Cache {
         self.dead_parts = if is_idle { CACHE_DEAD_PARTS_IDLE } else { CACHE_DEAD_PARTS };
     }
 
-    /// Sets [`Pool::prefers_heap`](crate::index::pool::Pool::prefers_heap) for all values.
+    /// Sets whether new memory for values comes from the allocator's heap instead of from separately mapped blocks: see
+    /// [`Pool::prefers_heap`](crate::index::pool::Pool::prefers_heap).
     pub fn prefer_heap(&mut self, prefers_heap: bool) {
         (self.pool.prefers_heap, self.pinned.pool.prefers_heap) = (prefers_heap, prefers_heap);
     }
@@ -57,7 +58,8 @@ impl Cache {
                 return;
             };
             let values = self.sift(number, &bytes, newest, Some, owners);
-            // A chunk of few values still costs the search for it, and the copying of their bytes.
+            // Count a fixed cost for each chunk besides its values. Finding the chunk and copying its bytes take time
+            // even if it has only a few values.
             left = left.saturating_sub(values + 2 * CACHE_CHUNKS_PER_TURN);
             self.pool.give_back(bytes);
             self.vacant.push(number as u32);
@@ -71,14 +73,15 @@ impl Cache {
         self.is_sparse() || (self.bytes > self.wanted_bytes && oldest().is_some_and(|it| it.newest < written))
     }
 
-    /// The free bytes among the small values of memory-only keyspaces, if they are worth
-    /// [moving together](Self::relocate_pinned), and otherwise 0.
+    /// The unused bytes in the pages that hold the small values of memory-only keyspaces. Returns 0 if there are too
+    /// few for [defragmenting](Self::relocate_pinned) those pages to be worthwhile.
     #[must_use]
     pub fn sparse_pinned_bytes(&self) -> usize {
         if self.pinned.is_sparse() { self.pinned.bytes() - self.pinned.used_bytes() } else { 0 }
     }
 
-    /// Whether memory-only values take over half of the present capacity, which is their limit or less.
+    /// Whether the values of memory-only keyspaces take more bytes than half of the cache's current capacity. Expired
+    /// ones are then freed early.
     #[must_use]
     pub fn is_short_of_memory(&self) -> bool {
         self.pinned.used_bytes() + self.pinned_large_bytes > PINNED_KEPT_BYTES_MIN.max(self.wanted_bytes / 2)
@@ -96,8 +99,9 @@ impl Cache {
         self.bytes_max = self.bytes_max.min(step).max(self.wanted_bytes);
     }
 
-    /// Whether enough is dead that a chunk other than the current one must be sparse. Copying also needs a free chunk
-    /// number, because a value that is not on disk yet must not be dropped.
+    /// Whether the cache should be compacted. Removed values must take so many bytes that some chunk other than the one
+    /// being filled is worth copying. A chunk number must also be free for the copies, because a value that is not on
+    /// disk yet must not be dropped.
     fn is_sparse(&self) -> bool {
         self.bytes - self.live_bytes > self.bytes / self.dead_parts + 2 * self.chunk_bytes
             && (self.chunks.len() < CHUNKS_MAX || !self.vacant.is_empty())
