@@ -38,7 +38,8 @@ pub struct Asked {
 }
 
 impl Asked {
-    /// A request without the facts that only the server at which the client is connected knows.
+    /// Builds a request with only its content and its caller. The fields that only the server holding the client's
+    /// connection can fill in, such as the certificate that was shown, are left empty.
     #[must_use]
     pub fn bare(conn: ConnId, id: RequestId, request: AccessRequest, caller: Option<Requester>) -> Self {
         Self {
@@ -58,7 +59,8 @@ impl Asked {
         }
     }
 
-    /// The reply, if this is a request that every server answers.
+    /// The reply to a request that both the manager and a node can answer, such as `WhoAmI`. Any other request is
+    /// returned as the error, for the caller to answer.
     pub fn common(
         &self,
         mode: Mode,

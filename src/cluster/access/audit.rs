@@ -52,7 +52,7 @@ impl Entry {
         Self::new(Trail::Keys, action)
     }
 
-    /// Stands for `count` entries of a user that could not be written.
+    /// A placeholder entry which records that `count` of this user's entries could not be written to the audit log.
     #[must_use]
     pub fn lost(trail: Trail, user: Option<String>, count: u64) -> Self {
         Self {

@@ -24,7 +24,9 @@ impl Change {
         nodes: &[(NodeId, Link)],
         now: WallMs,
     ) -> Result<(), Refusal> {
-        // Rights are checked against the stored list. A user must not undo a demotion that waits for the disk.
+        // The caller's rights were checked against the list on disk, but `list` also has the changes that are not
+        // stored yet. Refuse if one of those changes this user: an administrator who is being demoted could otherwise
+        // undo the demotion.
         if list.user(&by.name).is_none_or(|user| **user != *by) {
             return Err(Refusal::NotYet("your user is being changed; try again".to_owned()));
         }

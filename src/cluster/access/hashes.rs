@@ -30,7 +30,8 @@ pub struct PasswordHash {
 pub struct HashMemory(Vec<Block>);
 
 impl HashMemory {
-    /// The memory for a hash of this many KiB. It is written to, so that it counts as the process's from now on.
+    /// Allocates the memory for a hash that needs `kib` KiB. Every block is written, so that the pages are part of the
+    /// process's resident memory from now on.
     #[must_use]
     pub fn resident(kib: u32) -> Self {
         let mut block = Block::default();

@@ -13,12 +13,14 @@ const NS_PER_S: u64 = 1_000_000_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Meter {
-    /// The clocks of requests and of bytes, in nanoseconds.
+    /// One virtual clock for requests and one for bytes, in nanoseconds. Each is the time at which the user's usage so
+    /// far will be paid off at the permitted rate.
     paid_until_ns: [u64; 2],
 }
 
 impl Meter {
-    /// Notes what the user has spent.
+    /// Charges `requests` and `bytes` to the user: each clock advances by the time that this amount takes at its rate
+    /// limit.
     pub(super) fn charge(&mut self, now: Instant, limits: Limits, requests: usize, bytes: usize) {
         let spent = [(requests, limits.requests_per_s.map(u64::from)), (bytes, limits.bytes_per_s)];
         for (until_ns, (count, per_s)) in self.paid_until_ns.iter_mut().zip(spent) {

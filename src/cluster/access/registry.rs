@@ -73,7 +73,8 @@ pub struct Registry<W> {
     latest: Arc<AccessList>,
     storing: Option<Arc<AccessList>>,
     waiting: Vec<(Version, W)>,
-    /// The cluster of the manager's table, and the author of this start's versions.
+    /// The facts about this start of the manager. They include the cluster id, and the random `author` that goes into
+    /// the version of every list that this process makes.
     origin: Start,
     members: BTreeSet<NodeId>,
     links: BTreeMap<ConnId, NodeLink>,
@@ -286,7 +287,8 @@ impl<W> Registry<W> {
         let Some(list) = self.storing.take() else { return };
         match outcome {
             Ok(()) => self.stored = list,
-            // A node's list is durable on that node, and its revocations must not wait for this disk.
+            // The write has failed, but this list was recovered from a node and is durable there. Put it in force
+            // anyway, so that its revocations apply even while the manager's disk fails.
             Err(_) if list.version.author != self.origin.author => self.stored = list,
             Err(error) => {
                 let text = format!(

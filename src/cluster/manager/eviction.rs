@@ -75,7 +75,8 @@ impl Manager {
         self.silences.since = members.map(|(&node, _)| silence(node)).collect();
     }
 
-    /// The latest time since which a majority of members has been heard; `None` unless a majority is up.
+    /// The latest time at or after which the manager has had a message from each of a majority of the members. `None`
+    /// unless a majority is up.
     fn most_heard(&self, now: Instant, table: &Table) -> Option<Instant> {
         let up = table.eligible().filter(|&(node, _)| self.members.is_up(node, now));
         let mut heard: Vec<Instant> = up.filter_map(|(node, _)| self.members.heard(node)).collect();

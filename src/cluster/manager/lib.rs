@@ -430,7 +430,8 @@ impl Manager {
             return;
         }
         if let Err(fault) = validate(&self.table, &next, &self.away(now.mono, &next)) {
-            // A node sends one join per connection, so keep the joins for a later table.
+            // The new table is invalid and is discarded. Put its joins back in the queue for a later table, because a
+            // node sends its join only once per connection.
             if let Some(before) = before_joins {
                 (self.queued.joins, self.members) = before;
             }

@@ -275,7 +275,8 @@ impl Manager {
         if self.behind.is_some_and(|(_, epoch)| epoch <= table.epoch) {
             self.behind = None;
         }
-        // The members' table cannot descend from tables that this manager made before they connected.
+        // The member's table must descend from ours. During the roll call, compare it with the table that the roll call
+        // has kept: the members never saw the tables that this manager made before they connected.
         let known = self.roll_call.as_ref().map_or(&self.table, |roll_call| &roll_call.table);
         if let Err(fault) = check_descent(known, &table) {
             return log::error!(

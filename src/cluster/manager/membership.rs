@@ -144,8 +144,8 @@ impl Manager {
                 member.state == MemberState::Leaving && self.members.is_up(id, now.mono)
             };
             if left < needed && next.present().any(hands_over) {
-                // Do not refuse yet: a refused node stops, and the nodes that are leaving need it to take their data.
-                // It asks again with every report.
+                // Too few members would remain, but do not refuse yet. A node whose leave is refused stops, and other
+                // members that are still leaving need this node to receive their data. It asks again with every report.
                 log::debug!("node {node} cannot leave, and waits for those that are leaving");
             } else if left < needed {
                 let text = ChangeError::TooFew { left, needed }.to_string();

@@ -175,7 +175,8 @@ impl Manager {
             if now < since.after_ms(JOIN_STALL_MS) || self.planted.is(Mutant::KeepStalledJoin) {
                 continue;
             }
-            // If the old node is down or evicted, cancelling restores no vote, and may drop the slot's only copy.
+            // Cancel only the moves whose old owner is up and not evicted. Cancelling any other move would not give the
+            // quorum a working replica back, and could drop the only copy in that replica slot.
             let before = next.moves();
             next.call_off(|old, new| new == node && holders.contains(&old) && self.members.is_up(old, now));
             if next.moves() < before {

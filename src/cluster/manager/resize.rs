@@ -44,7 +44,8 @@ impl Manager {
         }
     }
 
-    /// Refuses to cancel a change to more copies while a sector's new copies may be all that is left of it.
+    /// Refuses to cancel an increase of the number of copies if all the previous holders of some sector are away or
+    /// evicted. The new copies, which the cancellation would drop, may then be the only ones left.
     pub(super) fn check_cancel_drops_no_last_copy(&self, now: Instant, table: &Table) -> Result<(), String> {
         let away = self.away(now, table);
         let growing = table.resize.next.iter().filter(|&(&id, next)| table.copies_of(id).now < next.n);
@@ -100,7 +101,8 @@ impl Manager {
     }
 }
 
-/// Whether an edit of the placement would make copies move. One that keeps all owners needs no node.
+/// Whether an edit of a keyspace's placement would make copies move between nodes. An edit that keeps the same owners
+/// moves nothing, so it is allowed while members are away.
 fn begins_relocation(table: &Table, id: KeyspaceId, edit: &Edit) -> bool {
     let mut tried = table.clone();
     !table.redistributes(id) && tried.edit_keyspace(id, edit).is_ok() && tried.redistributes(id)

@@ -68,7 +68,8 @@ impl Manager {
         self.members.rival(conn, join).or_else(|| self.others_at(join).find(is_connected))
     }
 
-    /// The other members at a join's address. A member may keep an address that it has been admitted at.
+    /// The other members that are listed at the address of a joining node. There are none if the joining node is itself
+    /// listed at that address already, because it may then keep the address.
     fn others_at(&self, join: &Join) -> impl Iterator<Item = NodeId> {
         let there = || self.table.present().filter(|(_, member)| member.addr == join.addr);
         let is_its_own = there().any(|(_, member)| member.disk_uuid == join.disk_uuid);

@@ -102,8 +102,9 @@ impl Manager {
             })
         };
         let Some(average) = copy_bytes(&held, space_of) else { return Vec::new() };
-        // Keyspaces that are together inflate the average. The node with the least data for a copy has the least of
-        // them.
+        // A keyspace with the placement `Together` is stored entirely on one set of owners, and so inflates the average
+        // size of a sector copy. If there are such keyspaces, use the smallest per-node average instead, which they
+        // distort the least.
         let own_average =
             |(&node, held): (&NodeId, &(usize, usize))| space_of(node)?.data_bytes.checked_div(held.0 as u64);
         let least = held.iter().filter_map(own_average).min().filter(|_| !self.table.homes.is_empty());
@@ -131,8 +132,9 @@ impl Manager {
     }
 }
 
-/// The most bytes of the keyspaces that are together, and that a node holds only in the `last` table. `surplus_of`
-/// gives the bytes that a node has of all such keyspaces.
+/// Estimates the bytes that `node` gains from keyspaces with the placement `Together`: those that it holds in the final
+/// table `last`, but not in the current table `now`. `surplus_of` gives the bytes that a node stores for all such
+/// keyspaces.
 fn homes_bytes(
     (now, last): (&Table, &Table),
     node: NodeId,
@@ -140,7 +142,8 @@ fn homes_bytes(
 ) -> u64 {
     let holds = |table: &Table, shard| table.holders_of(shard).any(|holder| holder == node);
     let homes = now.homes.now.iter().map(|(&id, &home)| (id, home));
-    // Keyspaces with the same holders count once, since those nodes' surplus has them all.
+    // Count each set of current holders only once, because their surplus already includes all the keyspaces that they
+    // hold with the placement `Together`.
     let gained: BTreeSet<BTreeSet<NodeId>> = homes
         .filter(|&shard| holds(last, shard) && !holds(now, shard))
         .map(|shard| now.holders_of(shard).collect())

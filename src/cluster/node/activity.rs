@@ -20,8 +20,8 @@ impl Node {
         &mut self.env.traffic.sampler
     }
 
-    /// The event that the slowest Redis request answered in this millisecond waited for last, such as a peer or the
-    /// disk.
+    /// What the slowest Redis request that was answered in the millisecond `now` had last waited for, such as a peer or
+    /// the disk. It is `Unknown` if no such request was recorded in that millisecond.
     #[must_use]
     pub fn awaited_by_redis(&self, now: WallMs) -> Awaited {
         let (at, _, awaited) = self.env.traffic.local_wait;
@@ -72,7 +72,8 @@ impl Node {
         Told::Writes { succeeded, known, writes }
     }
 
-    /// Records the kind of this input, as what the requests that it completes have waited for.
+    /// Records whether this input comes from a peer, the disk or a timer. A request that is answered while the input is
+    /// handled is reported as having waited for that.
     #[inline]
     pub(super) fn note_awaited(&mut self, input: &Input) {
         self.env.traffic.awaited = match *input {

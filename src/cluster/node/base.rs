@@ -62,8 +62,9 @@ pub struct Requester {
     pub request: RequestId,
 }
 
-/// [`POOL_BYTES_MAX`] under a budget. Its floor is lower than that of other caps, because a value is in memory several
-/// times on its way from the disk to a client.
+/// [`POOL_BYTES_MAX`], scaled down for a node with a small memory budget. The result is at least `VALUE_BYTES_MAX`.
+/// That minimum is lower than those of other memory caps, because a value is copied several times on its way from the
+/// disk to a client.
 pub fn pool_bytes_max(budget: Budget) -> usize {
     budget.scale(POOL_BYTES_MAX).max(VALUE_BYTES_MAX)
 }

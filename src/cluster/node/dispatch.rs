@@ -352,7 +352,8 @@ impl Node {
     /// updates it.
     fn learn_from(&mut self, peer: NodeId, refusal: Refusal) {
         match refusal {
-            // The reply brings the peer's heartbeat, and its table if that is newer.
+            // The peer has a newer reaping fence. Probe it: the reply brings the peer's heartbeat, and its table if
+            // that is newer.
             Refusal::Fenced => self.probe(peer),
             Refusal::Stale(epoch) | Refusal::Behind(epoch) => {
                 self.env.peers.compare_epoch(peer, epoch, &mut self.env.base);

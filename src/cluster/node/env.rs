@@ -123,9 +123,9 @@ impl Env {
         node == self.me() || self.peers.is_responsive(node, self.now())
     }
 
-    /// The owner that should lead a strong shard: the first that is well and has caught up, with disk space and no
-    /// damage. An owner that only other nodes hear keeps its place. Nodes that disagree about this take terms from each
-    /// other, which is slow but safe.
+    /// The owner that should lead a strong shard: the first one that is healthy, has caught up, has disk space and has
+    /// no damaged copies. An owner that this node cannot reach still qualifies if other nodes hear it. If nodes
+    /// disagree about the leader, they keep deposing each other with new Paxos terms, which is slow but safe.
     pub fn leader_of(&self, shard: Shard) -> Option<NodeId> {
         self.first_serving(shard, None)
     }
@@ -187,13 +187,15 @@ impl Env {
         self.peers.clocks.time(now)
     }
 
-    /// Whether a strong keyspace may have got its name after a write with this stamp was first sent.
+    /// Whether a strong keyspace may have received its current name after the client first sent the write with this
+    /// stamp. If so, the write's first attempt may have gone to another keyspace that had the name then.
     pub fn is_renamed_since(&self, keyspace: KeyspaceId, stamp: Stamp) -> bool {
         self.base.renames.is_since(keyspace, stamp, self.now(), self.cluster_now())
             && !self.is_planted(Mutant::RetryAcrossRename)
     }
 
-    /// Whether a strong keyspace may have got its durability after a write with this stamp was first sent.
+    /// Whether a strong keyspace's durability setting may have changed after the client first sent the write with this
+    /// stamp.
     pub fn has_other_durability_since(&self, keyspace: KeyspaceId, stamp: Stamp) -> bool {
         self.base.renames.has_other_durability_since(keyspace, stamp, self.now(), self.cluster_now())
     }

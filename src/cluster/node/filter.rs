@@ -22,7 +22,7 @@ pub struct Bit(u16);
 /// published.
 #[derive(Debug, Default)]
 pub struct Listeners {
-    /// The filters that pass anything.
+    /// The members' subscription filters, including this node's own. Empty filters match no message, and are left out.
     pub filters: Vec<Bytes>,
     /// The epoch of the table whose members have all reported their filters.
     pub complete_in: Option<Epoch>,

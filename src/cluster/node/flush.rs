@@ -21,7 +21,8 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(super) struct Flushes {
     waiting: BTreeMap<KeyspaceId, Flush>,
-    /// When this node sent the latest request for the time that the manager has answered.
+    /// When this node last asked the manager for its clock and got an answer. It is the time of the request, not of the
+    /// reply. A flush begins only if this shows that the manager was reachable a moment ago.
     pub(super) manager_heard_at: Option<Instant>,
 }
 
@@ -112,7 +113,8 @@ impl Node {
         let Some(Flush { request, later, .. }) = self.flushes.waiting.remove(&keyspace) else { return };
         let out = &mut self.env.base.out;
         out.push(Output::Flushed { request, outcome });
-        // The port deletes the keys of a declined flush one by one.
+        // The requests that arrived during the flush may have to remove keys that were written after the replacement.
+        // So they are declined, and the Redis port then deletes the keys one by one.
         let outcome = if outcome == Flushed::Replaced { Flushed::Declined } else { outcome };
         out.extend(later.into_iter().map(|request| Output::Flushed { request, outcome }));
     }

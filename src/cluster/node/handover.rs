@@ -73,7 +73,8 @@ impl Node {
     }
 
     fn safe_to_hand_over(&self, table: &Table) -> Vec<Arrived> {
-        // A partition takes a second to be noticed, so only replies from after the stream's end count.
+        // It takes about a second to notice a partition. So a stream counts as safe only if at least half of the
+        // members have replied to this node after the stream ended.
         let mut ends: BTreeSet<Instant> = self.handover.complete.values().copied().collect();
         ends.retain(|&end| !self.is_in_minority(table, end));
         let outdated: BTreeSet<SectorId> =
@@ -83,7 +84,8 @@ impl Node {
         safe.map(|(&slot, _)| slot).collect()
     }
 
-    /// Whether fewer than half of the members are well, and have replied after `since`.
+    /// Whether this node may be on the minority side of a partition. That is so unless at least half of the members,
+    /// counting this node, are healthy and have replied after `since`.
     fn is_in_minority(&self, table: &Table, since: Instant) -> bool {
         let (me, peers) = (self.env.me(), &self.env.peers);
         table.is_minority(|node| {

@@ -56,7 +56,8 @@ impl Node {
         self.begin_group(&mut group);
     }
 
-    /// Where a client's answer goes, and the request's deadline, unless it has waited too long in its socket.
+    /// Admission control for a client's request. Returns where the answer goes, and either the request's deadline or
+    /// the reason to refuse it: it has waited so long in its socket that it counts as overload, or has expired.
     #[inline]
     pub(super) fn admit(
         &mut self,

@@ -282,7 +282,8 @@ impl Node {
         requests::keys_in_slot(keyspace, slot, &self.env)
     }
 
-    /// Names the directories beside the log that hold another node's files. No erasure succeeds while there are any.
+    /// Records the names of directories next to this node's log that hold another node's files. An erasure (the removal
+    /// of every trace of some keys from the disk) cannot succeed while there are any, since they may hold those keys.
     pub fn set_foreign_directories(&mut self, names: Vec<String>) {
         self.upkeep.erasures.foreign = names;
     }

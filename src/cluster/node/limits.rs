@@ -81,7 +81,7 @@ pub(crate) const POOL_BYTES_FREE: usize = BATCHED_VALUE_BYTES_MAX;
 /// The cache grows only until the node's memory, cache included, reaches this percentage of the budget. So the cache is
 /// empty well before puts are refused.
 pub(crate) const CACHE_PERCENT_MAX: u64 = 65;
-/// The resident memory from which the cache grows no further, in percent.
+/// The cache stops growing once the process's resident memory reaches this percentage of the memory budget.
 pub(crate) const CACHE_RESIDENT_PERCENT_MAX: u64 = 70;
 /// The cache may grow to this percentage of the budget even if resident memory is high, because the process may never
 /// shrink again.
@@ -146,8 +146,8 @@ pub(crate) const REAP_REST_MS: u64 = 5000;
 pub(crate) const REAP_BATCH_BYTES_MAX: usize = 256 << 10;
 /// Most batches of keys to reap that await the owners' agreement. Enough that round trips do not limit the rate.
 pub(crate) const REAP_AGREEING_MAX: usize = 16;
-/// Most batches of keys to reap that a node holds until a round has fenced them. Every step of the scan looks at all of
-/// them.
+/// Most batches of keys to reap that a node holds at once. A batch is held until a round of reaping has raised the
+/// fence, after which its keys can be removed. The cap is needed because every step of the scan looks at all batches.
 pub(crate) const REAP_BATCHES_MAX: usize = 1024;
 /// Most bytes of keys that wait for a round of reaping: a quarter of a million short keys for each node and round.
 pub(crate) const REAP_HELD_BYTES_MAX: usize = 32 << 20;
@@ -167,7 +167,8 @@ pub(crate) const REAP_AGAIN_MS: u64 = 25;
 pub(crate) const REAP_STEP_MS_MAX: u64 = 10_000;
 /// Largest accepted jump of the fence, the counter of reaping rounds: two years of rounds at the highest rate.
 pub(crate) const FENCE_STEP_MAX: u32 = 1 << 28;
-/// A context is trimmed once its entries outnumber its siblings by this much.
+/// A key's causal context (its version vector) is trimmed once it has at least this many more entries than the key has
+/// siblings.
 pub(crate) const CONTEXT_GROWN: usize = 8;
 
 /// How long an answered request goes on collecting late replies, in milliseconds. Bounds the pending requests that one
@@ -232,7 +233,8 @@ pub(crate) const SCAN_NODES_MAX: usize = MESH_MEMBERS_MAX;
 pub(crate) const SCAN_REWRITES_MAX: usize = 32;
 /// How long a page of a key listing waits for checkpoints before it is gathered again, in milliseconds.
 pub(crate) const SCAN_PAUSE_MS: u64 = 100;
-/// Most pauses of one page. They outlast [`COMPARE_RETRY_MS`], within which the repair of unequal copies begins.
+/// Most times that one page of a key listing waits `SCAN_PAUSE_MS` for checkpoints. Together these waits last longer
+/// than [`COMPARE_RETRY_MS`], within which the repair of unequal copies begins.
 pub(crate) const SCAN_PAUSES_MAX: u8 = 15;
 /// Bytes charged per hint in addition to its key and values.
 pub(crate) const HINT_OVERHEAD_BYTES: u64 = 64;
@@ -298,7 +300,8 @@ pub(crate) const HEAT_WINDOW_MS: u64 = 30_000;
 /// have replaced it.
 pub(crate) const REPORTS_UNANSWERED_MAX: u64 = GROUP_SILENT_MS / REPORT_MS + 1;
 
-/// A node asks for a flush only if the manager has answered a request for the time within this many milliseconds.
+/// A node asks the manager to flush a keyspace only if the manager has answered a request for its clock within this
+/// many milliseconds. That shows that the manager is reachable.
 pub(crate) const FLUSH_HEARD_MS: u64 = 2 * CLOCK_ASK_MS;
 
 /// How far a keyspace may be above its bound before writes wait for evictions, in percent.
@@ -317,15 +320,18 @@ pub(crate) const EVICTED_AT_ONCE: usize = 2048;
 /// The pause after evictions that have had no effect, in milliseconds.
 pub(crate) const EVICT_REST_MS: u64 = 50;
 
-/// Most requests for one strong key that share a proposal. Their receipts must outlast the next proposal.
+/// Most requests for one strong key that share a Paxos proposal. A key keeps its latest `RECEIPTS_MAX` results
+/// (receipts) to answer retries. With half of that number, the results of one proposal survive the next proposal.
 pub(crate) const CALLS_PER_PROPOSAL: usize = RECEIPTS_MAX / 2;
 /// Least and most time before a proposal is first sent again to an owner that has not voted, in milliseconds. Between
 /// them the time follows the latest rounds.
 pub(crate) const PROPOSE_AGAIN_MS: (u64, u64) = (400, 2000);
-/// How long a leader waits for a register from its disk or its peers, in milliseconds. Half the default deadline leaves
-/// time for both.
+/// How long a leader waits for a strong key's stored state from its disk or its peers, in milliseconds. It is half the
+/// default request timeout, which leaves time to try both.
 pub(crate) const FETCH_MS: u64 = 1000;
-/// How often a new leader doubles its wait for the frames of earlier terms. The last wait carries the largest frame.
+/// A new leader fetches the unfinished multi-key proposals (frames) of earlier terms from the other owners, and doubles
+/// its timeout each time that it expires. This is the most doublings. The longest timeout is enough to transfer the
+/// largest frame.
 pub(crate) const FRAME_FETCH_DOUBLINGS_MAX: u32 = 5;
 /// Losses of most copies of a keyspace's shards count as one event in the cluster's history if they come within this
 /// many milliseconds.
@@ -362,22 +368,27 @@ pub(crate) const JOB_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (8 << 20);
 const _: () = assert!(
     FRAME_BYTES_FULL + JOB_BYTES_MAX + REDIS_BATCH_REPLY_BYTES_MAX + (2 << 20) <= STRONG_FRAME_BYTES_MAX
 );
-/// A long step takes up to this many times its size in the memory of its leader: in the script, the pages, the frame,
-/// the log's buffer, the cache and the reply.
+/// A long step is a Redis command, MULTI or script that exceeds the normal size limits (`docs/design/long-steps.md`).
+/// Its leader holds up to this many copies of its data in memory: in the script, the collection's pages, the Paxos
+/// proposal, the log's buffer, the cache and the reply. So a step may be as large as the free memory divided by this.
 pub(crate) const LONG_STEP_COPIES: u64 = 12;
-/// A long step takes up to this many times its size on the disk: as a frame, as pages, and for their headers and
-/// tombstones. It never takes that from the reserve.
+/// A long step (an oversized Redis command, MULTI or script) takes up to this many times its size on the disk: as a
+/// Paxos proposal, as the collection's pages, and for their headers and tombstones. So a step may be as large as the
+/// free disk space above the reserve divided by this.
 pub(crate) const LONG_STEP_DISK_COPIES: u64 = 3;
-/// How long a job that has announced a long step keeps other jobs from announcing theirs, in milliseconds. It runs
-/// after the next pause, unless it has ended.
+/// A leader runs one long step (an oversized Redis command, MULTI or script) at a time, and announces it to its peers
+/// first. For this many milliseconds after an announcement, no other request may announce one. The announced request
+/// normally runs sooner; if it has not, it has probably ended.
 pub(crate) const LONG_STEP_TURN_MS: u64 = 50;
-/// How long a forwarder still waits after a leader's long step has ended, in milliseconds. The reply may be large.
+/// How long a forwarder keeps waiting after the leader has finished a long step (an oversized Redis command, MULTI or
+/// script), in milliseconds. The reply may be large, and take that long to arrive.
 pub(crate) const LONG_STEP_REPLY_MS: u64 = 2000;
 /// The least rate at which an owner is expected to receive and log a large frame, in bytes per millisecond. The frame
 /// is not sent again before that time.
 pub const FRAME_BYTES_PER_MS: usize = 20_000;
-/// Most disk reads that one strong request waits for at once after it has read as many, so that a long step on cold
-/// pages starts over only a few times.
+/// Upper limit on the disk reads that one strong request waits for at once. The limit starts at `JOB_LOADS_MAX`, and
+/// grows with the number of values that the request has loaded so far. A request starts over after each wait, so this
+/// keeps the restarts few for a large command whose data is not cached.
 pub(crate) const JOB_LOADS_LATER_MAX: usize = 8192;
 /// Most bytes that one request on several strong keys may read.
 pub(crate) const JOB_READ_BYTES_MAX: usize = 2 * JOB_BYTES_MAX;
@@ -389,7 +400,8 @@ pub(crate) const JOB_LOADS_MAX: usize = 256;
 pub(crate) const LOCK_WAIT_MS_MIN: u64 = 20;
 /// If Paxos rounds are slow, a request on several keys waits for a lock as long as this many rounds take.
 pub(crate) const LOCK_WAIT_ROUNDS: u64 = 3;
-/// How long the sweep skips a strong keyspace in which nothing happens and nothing is due, in milliseconds.
+/// How long the background sweep over strong shards skips a keyspace that needed no work at its last pass, in
+/// milliseconds. A Paxos vote by this node in the keyspace ends the pause early.
 pub(crate) const STRONG_REST_MS: u64 = 30_000;
 /// Least time between two checks of the deadlines and pauses of all strong requests, in milliseconds.
 pub(crate) const QUEUE_LOOK_MS: u64 = 4;
@@ -431,7 +443,8 @@ pub(crate) const CLOCK_REPLY_MS_MAX: u64 = 500;
 pub(crate) const CLOCK_READING_KEPT_MS: u64 = 600_000;
 /// If the wall clock jumps against the monotonic one by more than this many milliseconds, all readings are voided.
 pub(crate) const CLOCK_STEP_MS: u64 = 250;
-/// Two clocks without a third give the cluster's time if they differ by at most this many milliseconds.
+/// If only two clocks can be read, they are trusted for the cluster's time only if they differ by at most this many
+/// milliseconds. There is no third clock to show which of them is wrong.
 pub(crate) const CLOCKS_AGREE_MS: u64 = 1000;
 
 /// How long a read waits for a lock before it asks whether the lock's transaction is decided, in milliseconds. Any

@@ -103,7 +103,8 @@ impl Losses {
         shards.map(|(shard, holders)| (shard.1, holders))
     }
 
-    /// As many of a keyspace's unrecorded shards as one record has room for.
+    /// Builds the report to the manager of a keyspace's shards that have lost their majority, and that the table does
+    /// not record yet. It includes as many of them as fit within `LOST_HOLDERS_MAX` lost owners.
     fn report_of(&self, id: KeyspaceId) -> LostCopies {
         let (mut sectors, mut holders) = (Vec::new(), BTreeSet::new());
         for (sector, lost) in self.of(id) {

@@ -54,8 +54,8 @@ impl Node {
                 self.fail(in_use(&first, self.env.me()));
             }
             ManagerToNode::Taken { first, .. } => self.env.base.out.push(Output::Taken(first)),
-            // The manager that sent this table has been replaced. It learns of its successors from our table, and sends
-            // this node away.
+            // This table comes from a manager that has been replaced by a newer group. Send it our table: it then
+            // learns of that group, and closes this node's connection.
             ManagerToNode::Table(bytes)
                 if decode_table(bytes.clone()).is_ok_and(|it| self.names_replaced_managers(&it)) =>
             {

@@ -4,7 +4,8 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// The sum of some shares. Its users decide how large it may get.
+/// A counter of the bytes that waiting requests hold, which is the sum of their `Share`s. It has no limit of its own:
+/// the code that takes shares enforces one.
 #[derive(Debug, Default)]
 pub struct Pool(Rc<Cell<usize>>);
 

@@ -148,7 +148,8 @@ impl Node {
             if !env.is_planted(Mutant::CatchUpUnderOldTable) {
                 env.replica.trust.await_table(epoch);
             }
-            // If both directories were restored, neither replaces the other's copies.
+            // The peer knows a later state of this directory, so this node was restored from a snapshot. The peer's
+            // copies replace ours only if the peer was not restored too.
             self.upkeep.fall_behind(peer, missed, is_sound && is_current, env);
         }
         if is_current && named.first().is_some_and(|present| env.peers.open(peer, present.life, env.now())) {

@@ -71,14 +71,16 @@ impl Grant {
         Some(Self { holder: old.holder?, terms, own_hosts: old.own_hosts.clone(), invitation: None })
     }
 
-    /// Replaces a server's own hosts with the valid ones of `asked`, unless that is empty. A user gets none.
+    /// Sets the host names that a server has requested for its own certificate to the valid ones in `asked`. Nothing
+    /// changes if `asked` is empty, or if the certificate is for a user.
     #[must_use]
     pub fn with_own_hosts(mut self, asked: &[String]) -> Self {
         if self.terms.is_member && !asked.is_empty() {
             self.own_hosts.clear();
             for host in asked.iter().filter(|host| check_host(host).is_ok()).take(HOSTS_MAX) {
-                // In a certificate, the member name separates the two kinds of hosts. No server may ask for the manager
-                // name.
+                // A certificate lists the hosts that an administrator chose and those that the server requested, with
+                // `MEMBER_NAME` as the separator between them. So a server may not request that name. Nor may it
+                // request `MANAGER_NAME`, which marks a manager's certificate.
                 let is_known = self.terms.hosts.contains(host) || self.own_hosts.contains(host);
                 if !is_known
                     && ![MEMBER_NAME, MANAGER_NAME].iter().any(|name| host.eq_ignore_ascii_case(name))
@@ -127,7 +129,7 @@ impl Ledger {
         self.add_invited(&Self::place_for((digest, count), terms, expires)?, count.into(), now)
     }
 
-    /// The record that an invitation for `count` nodes has for each of them.
+    /// Builds the record of an invitation that `count` nodes may use. The caller stores one copy of it for each node.
     pub(super) fn place_for(
         (digest, count): (Fingerprint, u16),
         terms: Terms,
@@ -258,7 +260,8 @@ impl Ledger {
         Ok(())
     }
 
-    /// Ends the invitations and certificates that a user has now, also for a later user of that name.
+    /// Invalidates the invitations and certificates of a user who is being dropped. They stay invalid even if a new
+    /// user is later created with the same name.
     pub fn drop_user(&mut self, name: &str, now: WallMs) {
         self.invited.retain(|invited| invited.terms.is_member || invited.terms.name != name);
         self.issued.retain(|issued| issued.is_member || issued.name != name);

@@ -22,7 +22,7 @@ pub(super) struct Links {
 
 #[derive(Debug)]
 struct Link {
-    /// The address, if this side has dialed.
+    /// The address that this manager dialed to open the connection; `None` if the other manager opened it.
     addr: Option<String>,
     /// The peer's latest heartbeat; `None` before its first, and once it has fallen silent.
     heartbeat: Option<Heartbeat>,

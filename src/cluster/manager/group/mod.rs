@@ -257,7 +257,8 @@ impl GroupMember {
         match message {
             _ if !self.paxos.links.has(conn) => {}
             GroupMessage::Heartbeat(heartbeat) => self.paxos.links.hear(now.mono, conn, heartbeat),
-            // Check the flags now. Otherwise flags that do not fit the cluster would fail only at the next start.
+            // This is the first table that this manager learns, so check its command-line cluster settings against the
+            // table now. Otherwise settings that do not match the cluster would be noticed only at the next start.
             GroupMessage::Decree(decree)
                 if self.table().is_none()
                     && let Err(why) = self.options.manager.check(&decree.table) =>

@@ -266,7 +266,8 @@ impl Paxos {
                 self.record.learn(vote.decree);
             }
         } else if self.is_promised(ballot) {
-            // An earlier leader's proposal may have been chosen, so it is the only one that may be made.
+            // The stored proposal is from an earlier leader, and may already have been chosen. So Paxos requires this
+            // leader to propose the same value again, under its own ballot.
             self.role = Role::Leader { ballot, first: None };
             self.record.vote = Some(Vote { ballot, ..vote });
             if let Some(last) = self.record.decree.as_ref().filter(|_| self.planted.is(Mutant::IgnoreVotes)) {

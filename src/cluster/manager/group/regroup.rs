@@ -25,7 +25,8 @@ use std::sync::Arc;
 const ALONE_ERAS: u64 = 100;
 const HOUR_MS: u64 = 3_600_000;
 
-/// The addresses that an operator has asked for, which are dialed for a while.
+/// The addresses of the new group of managers that an operator has requested. They are dialed until `until`, so that
+/// those managers can answer before the change is proposed.
 #[derive(Debug)]
 pub(super) struct Invited {
     pub(super) addrs: Vec<String>,

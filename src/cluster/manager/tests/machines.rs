@@ -1,4 +1,4 @@
-//! What follows when nodes name their machines.
+//! Tests of how the manager places sectors after nodes have reported which machines they run on (`--machine`).
 
 use super::bench::Bench;
 use super::*;

@@ -182,7 +182,8 @@ impl Channels {
         self.look_at
     }
 
-    /// Has the peers report their filters. One that has never had a subscriber does so only in answer to a post.
+    /// Makes all peers report their subscription filters, which PUBLISH in a script needs. A peer that has never had a
+    /// subscriber reports its filter only after it has received a `Post`, so this node sends its own filter to all.
     #[cold]
     fn gather_listeners(&mut self, env: &mut Env) {
         self.follow_table(env);

@@ -35,7 +35,8 @@ impl Channels {
         self.interest.notify
     }
 
-    /// Publishes the events that this turn has committed, and gathers the filters that its scripts have lacked.
+    /// Publishes the keyspace notifications for the writes that this turn has committed. Also requests the peers'
+    /// subscription filters if a script has run PUBLISH in this turn while some of them were unknown.
     #[inline]
     pub(crate) fn end_turn(&mut self, env: &mut Env) {
         if !env.base.events.is_empty() {

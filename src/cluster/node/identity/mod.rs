@@ -344,8 +344,9 @@ impl Identity {
         self.overwrite(storage).or_else(|_| storage.append(FileName::SyncFailed, &[]))
     }
 
-    /// Marks an orderly stop of one of `lives`. All writes must be synced, and the log must reach `position`. It
-    /// changes the stored identity, because the one in memory may not have fitted on the disk.
+    /// Records in the identity file that the node has stopped in order, provided that the file's incarnation is one of
+    /// `lives`. All writes must be synced, and the log must reach `position`. The identity is read back from the file
+    /// and changed there, because the one in memory may be larger and may not have fitted on a full disk.
     ///
     /// # Errors
     /// The disk fails. The next start under another boot id then doubts unsynced writes.

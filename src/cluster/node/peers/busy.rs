@@ -12,7 +12,8 @@ use gtstore_protocol::types::{Instant, NodeId, Shard};
 use gtstore_protocol::wire::peer::PeerRequest;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The standing notices.
+/// The announcements in force by which leaders have declared some owners busy with a long step, that is, an oversized
+/// Redis command, MULTI or script.
 #[derive(Debug, Default)]
 pub(super) struct Notices {
     /// Each leader's notice, this node's own among them.
@@ -51,7 +52,7 @@ impl Peers {
         self.busy_until(node).is_some_and(|until| now < until)
     }
 
-    /// Whether this node's own notice stands.
+    /// Whether this node has announced a long step to its peers, and that announcement has neither ended nor expired.
     #[inline]
     pub fn is_announcing(&self, now: Instant) -> bool {
         now < self.notices.own_until
@@ -68,7 +69,8 @@ impl Peers {
 }
 
 impl Env {
-    /// Tells all linked peers that a shard's owners are busy, beside those that this node's standing notice names.
+    /// Tells all linked peers that a shard's owners are about to be busy with a long step. If an earlier announcement
+    /// of this node is still in force, the new one also names the owners from that.
     pub fn announce_busy(&mut self, shard: Shard) {
         let standing = self.peers.notices.by_leader.get(&self.me()).filter(|it| self.now() < it.until);
         let mut owners = standing.map(|it| it.owners.clone()).unwrap_or_default();

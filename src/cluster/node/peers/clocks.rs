@@ -50,7 +50,9 @@ impl Clocks {
     /// Returns whether the other clocks are to be asked now.
     pub fn take_turn(&mut self, now: Now, every_ms: u64) -> bool {
         if self.has_stepped(now) {
-            // The machine may have been suspended, which stops the monotonic clock and makes every reading wrong.
+            // This node's wall clock has jumped against its monotonic clock, so set all readings of other clocks aside
+            // as suspect. The machine may have been suspended, which stops the monotonic clock and makes every reading
+            // wrong.
             let before_step_ms = self.trusted_ms(now.mono);
             let suspect = std::mem::take(&mut self.readings);
             let source = std::mem::take(&mut self.source);
@@ -71,7 +73,7 @@ impl Clocks {
     /// Takes the cluster's time from this source from now on.
     pub fn follow(&mut self, source: Source, now: Instant) {
         if self.source != source {
-            // The time stays known until a relay has replied.
+            // When switching to relays, keep the current median as the known time until the first relay replies.
             self.relayed = match source {
                 Source::Relays(_) => {
                     self.relayed.or(self.median_ms.map(|bounds_ms| Reading { bounds_ms, at: now }))
@@ -156,8 +158,9 @@ impl Clocks {
         self.offset_ms(low.midpoint(high), now)
     }
 
-    /// A clock's offset from the median, given its distance from the monotonic clock. If there are only two clocks,
-    /// each gets half of their difference.
+    /// How far a clock is ahead of the median of all clocks, in milliseconds; `None` if that is not known.
+    /// `distance_ms` is that clock's time minus this node's monotonic clock. With only two clocks the median is their
+    /// midpoint, so each is off by half of their difference.
     fn offset_ms(&self, distance_ms: i64, now: Now) -> Option<i64> {
         let (count, low, high) = self.median(now.mono);
         let is_known = count > 1 && self.is_complete(now.mono) && !self.has_stepped(now);

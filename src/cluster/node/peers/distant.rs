@@ -75,7 +75,8 @@ impl Peers {
         let is_brief = is_about_the_cluster(message) || base.is_planted(Mutant::CloseBusyLink);
         peer.used_until = peer.used_until.max(now.after_ms(if is_brief { PROBE_MS } else { LINK_IDLE_MS }));
         if matches!(message, PeerRequest::Poll { .. }) {
-            // A waiting poll has no timeout until it is due, so only probes show a watch that the peer has died.
+            // A watch's long poll may wait at the peer for `FEED_WAIT_MS` without a reply. Keep probing the peer for
+            // that long, because nothing else would show in the meantime that it has died.
             peer.watched_until = now.after_ms(FEED_WAIT_MS.into());
         }
         let has_no_reply = matches!(message, PeerRequest::Usage { .. });
@@ -94,7 +95,9 @@ impl Peers {
         }
     }
 
-    /// From now on a peer is reachable only while its link is open. Returns the messages for a link that was opening.
+    /// Ends the phase in which a peer's link is being dialed and the peer is presumed to be up. From now on it counts
+    /// as reachable only while the link is open. Returns the messages that were held for the link; `None` if the link
+    /// was not in that phase.
     pub fn end_opening(&mut self, node: NodeId) -> Option<Vec<Output>> {
         let peer = self.peers.get_mut(&node)?;
         let Line::Opening(held) = &mut peer.line else { return None };

@@ -110,8 +110,9 @@ impl Peers {
         base.notify(peer, Lane::Foreground, message);
     }
 
-    /// Sends the table to a peer that may not know of a renamed or deleted keyspace. Forwarded requests name their
-    /// keyspace, and arrive behind it on the same link.
+    /// Sends the table to a peer whose own table may predate the renaming or deletion of a keyspace. A forwarded
+    /// request identifies its keyspace by name. It arrives after the table on the same link, so the peer resolves the
+    /// name correctly.
     pub fn push_revisions(&self, peer: NodeId, base: &mut Base) {
         let known = self.heartbeat(peer).vitals.epoch;
         if base.view.table().is_some_and(|table| known < table.revised_at()) {

@@ -559,7 +559,8 @@ impl Peers {
         self.peers.get(&node).is_some_and(|peer| peer.tie == Tie::Distant)
     }
 
-    /// Whether a peer is sure to keep links to this node.
+    /// Whether a peer owns some sector together with this node, and so is sure to keep its links to this node open. In
+    /// a small cluster every peer counts as such a co-owner.
     pub fn is_co_owner(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.tie == Tie::CoOwner)
     }

@@ -5,7 +5,7 @@ use gtstore_protocol::types::Instant;
 
 #[derive(Debug, Default)]
 pub struct Schedule {
-    /// None before the first check.
+    /// When the peers' failure detectors are next checked; `None` before the first check.
     check_at: Option<Instant>,
     gossip_at: Instant,
 }

@@ -15,7 +15,8 @@ pub struct Report<'a> {
     /// Whether the peer has yet to catch up. That counts only while its link is kept: gossip may take long to bring the
     /// next heartbeat of a distant peer.
     pub is_behind: bool,
-    /// Whether the peer has restarted or been down since.
+    /// Whether this report may be out of date, because the peer has restarted or been down since the heartbeat that
+    /// carried it.
     pub is_stale: bool,
 }
 
@@ -26,7 +27,8 @@ impl Peer {
 }
 
 impl Peers {
-    /// Has the distant peers that are behind probed, because they announce their return only to their own neighbours.
+    /// Keeps probing the distant peers whose last heartbeat says that they are still catching up. When they have caught
+    /// up they tell only their own neighbours, so this node has to ask.
     pub fn watch_behind(&mut self, base: &mut Base) {
         let behind = self.peers.iter().filter(|(_, peer)| peer.is_behind()).map(|(&node, _)| node);
         for node in behind.collect::<Vec<_>>() {

@@ -96,7 +96,8 @@ impl Replica {
         if !stale.is_empty() {
             self.engine.forget_siblings(shard, key, &stale, view.durability(shard.0).unsynced());
             self.discarded += 1;
-            // The complete copy may merely have missed the write.
+            // The dropped sibling may not have been reaped: the peer's copy may simply have missed that write. So mark
+            // the shard as in doubt, which has it merged with every other owner's copy.
             self.trust.doubt(shard);
         }
     }

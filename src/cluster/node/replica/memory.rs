@@ -271,7 +271,7 @@ mod tests {
                 pause(31, 97),
                 pause(10, 97),
                 stays(20, 97),
-                // A node that is well filled does not try.
+                // With this many keys the node does not try puts again after the pause, so it keeps refusing them.
                 pause(50, 97),
             ]
             .concat(),

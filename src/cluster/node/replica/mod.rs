@@ -296,7 +296,8 @@ impl Replica {
         let durability =
             if self.planted.is(Mutant::AckBeforeDurable) { Durability::Memory } else { durability };
         let (ticket, durability) = match base.view.adopted() {
-            // A replaced file is durable as soon as it is written.
+            // Wait for the table's write instead. `Os` is enough for that, because a file such as the table is replaced
+            // durably by the time its write completes.
             Some(table) if durability == Durability::Memory => (table.ticket, Durability::Os),
             Some(_) | None => (ticket, durability),
         };

@@ -101,7 +101,8 @@ impl Replica {
                 if self.fences.adopted < fence {
                     (self.fences.adopted, self.joined.stray) = (fence, self.stray_shards(&base.view));
                     self.raise_reaped(reaped);
-                    // This also makes durable the tombstones that were confirmed, and the hints and shards removed.
+                    // Writing the fence file also syncs the log. So the tombstones that this node has confirmed for
+                    // reaping become durable, and so do its removals of hints and shards.
                     self.store_fences(base);
                 }
                 if has_rows_before(fence, base) { FenceVerdict::NotYet } else { FenceVerdict::Done }

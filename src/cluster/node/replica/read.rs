@@ -112,7 +112,8 @@ impl Replica {
         let Some(read) = self.reads.remove(&id) else { return };
         match loaded {
             Ok(loaded) => self.read(read, &loaded, base),
-            // Not `Unreadable`: the copy needs no repair.
+            // The disk read was refused or took too long. Reply `Overloaded`, because `Unreadable` would make the
+            // coordinator repair a copy that is not damaged.
             Err(_) => base.reply(read.from, Refusal::Overloaded),
         }
     }
@@ -159,7 +160,7 @@ impl Replica {
         Ok(match self.read_hints(read.place.shard(), &read.key, loaded) {
             Fetched::Whole(object) => Lookup::Reply(ReadReply::Held(object)),
             Fetched::OnDisk(wanted) => Lookup::OnDisk(wanted),
-            // A fallback does not know what the owners hold.
+            // This node is only a fallback, so having no hint does not prove that the owners lack the key.
             Fetched::Absent | Fetched::Unreadable => Lookup::Reply(ReadReply::Absent { vouched: false }),
         })
     }

@@ -194,7 +194,9 @@ impl Replica {
         }
     }
 
-    /// Refuses a vote that has no room. A value may use most of the reserve, because a read may have to write it.
+    /// Refuses a Paxos vote if the disk is too far behind or has no room for it. Unlike a client's put, a vote that
+    /// adds a value may use all but the last eighth of the disk's reserve, because even a strong read may have to write
+    /// a value again.
     pub(super) fn check_space_for_vote(
         &self,
         adds_value: bool,

@@ -127,7 +127,8 @@ impl Replica {
             return Err(Refusal::Full);
         }
         self.admit_hints(place, fence, base)?;
-        // The hints may be owed to a former owner, and are then kept until the present owners can take them.
+        // `owed_to` may no longer own the shard. The hints are stored anyway, and are kept until the present owners can
+        // take them.
         let mut ticket = Ticket::default();
         for (key, object) in entries {
             ticket = self.keep_hint(place, (key, &object.borrowed()), owed_to, base)?;
@@ -255,7 +256,8 @@ impl Replica {
         }
         self.engine.mute_changes(false);
         if durability != usual && !is_unlogged && base.view.is_resizing(shard.0) {
-            // Most such chunks change nothing, and would each wait for the next periodic sync.
+            // Request a sync now. While a keyspace's number of copies changes, most chunks hold nothing new, and the
+            // reply to each would otherwise wait for the next periodic sync.
             ticket = self.engine.request_sync();
         }
         outcome.map(|()| self.reply_when_durable(to, PeerReply::STORED, (ticket, durability), base))
@@ -279,7 +281,7 @@ impl Replica {
         if self.engine.is_disk_behind(durability) {
             return Err(Refusal::Overloaded);
         }
-        // A node that is leaving would not stay to deliver it.
+        // Refuse the hint if there is no room, or if this node is leaving the cluster and would not stay to deliver it.
         if !base.view.is_staying() || !self.has_space_for(object, None, durability) {
             return Err(Refusal::Full);
         }

@@ -40,7 +40,8 @@ pub struct Trust {
     /// The shards that are outdated by a restore. Those in `unreaped` are outdated by missed fence rounds.
     outdated: BTreeSet<Shard>,
     pub unreaped: BTreeSet<Shard>,
-    /// How often shards have become outdated since the start.
+    /// How many times since the start this node has found shards to be outdated, by a restore or by missed rounds of
+    /// reaping. Reaping uses the count to notice that this has happened again.
     pub(super) setbacks: u32,
     /// While a restored directory is not healed: the shards that it owned by the last table.
     owned: Option<BTreeSet<Shard>>,
@@ -148,7 +149,8 @@ impl Trust {
         self.outdated.contains(&shard)
     }
 
-    /// Whether a peer knows a later state of this directory, and is sound itself.
+    /// Whether a peer knows a later state of this directory, and lacks no writes itself in the shards that the two
+    /// share. This node was then restored from a snapshot, and the peer's copies replace its own.
     pub fn is_ahead(&self, peer: NodeId) -> bool {
         self.missed.get(&peer).is_some_and(|missed| missed.is_ahead)
     }
@@ -395,12 +397,14 @@ impl Replica {
         let (hints, shards): (Vec<Shard>, Vec<Shard>) =
             shards.iter().partition(|&&shard| kind_of(shard).is_some());
         if !hints.is_empty() {
-            // A hint whose removal was lost would be delivered again, and could bring a reaped key back.
+            // Drop the damaged hints. The damage may have destroyed the record of a hint's removal. That hint would be
+            // delivered again, and could bring a reaped key back.
             log::warn!("hints are lost with what is damaged: other owners' copies are compared");
             hints.into_iter().for_each(|shelf| self.engine.drop_shelf(shelf));
         }
         if (affects_all || self.engine.is_concerned(FRAME_SHELF)) && view.table().is_none() {
-            // Only a table says which shards there were.
+            // The damage may affect any shard, and only a table says which shards this node owns. So wait until there
+            // is a table, when this function is called again.
             return;
         }
         log::warn!("{} damaged sectors (of keyspaces) are rebuilt from their other owners", shards.len());

@@ -31,7 +31,8 @@ pub struct Voter {
     /// The disk request with the latest synced record of a strong shard. `written` has the latest, synced or not.
     synced: Ticket,
     written: Ticket,
-    /// The disk request with the last checkpoint that was its shard's first in a term.
+    /// The disk request that stores the most recent checkpoint which was the first for its shard in a Paxos term. A key
+    /// listing relies on this node's checkpoints only once that request is durable.
     pub first_checkpoint: Ticket,
     /// For shards that move here or change their N: the configuration under which this node last accepted a checkpoint,
     /// which proves its copy complete.
@@ -220,7 +221,8 @@ impl Replica {
         voting
     }
 
-    /// Whether this node votes, as a full member, that no later term was promised in any of these shards.
+    /// Whether this node confirms that the leader's terms are still current in all of these shards, that is, it has
+    /// promised no later term. A learner cannot confirm that.
     pub fn confirms(&mut self, keyspace: KeyspaceId, shards: Arc<Vec<Led>>, base: &Base) -> bool {
         let proposal = Proposal { keyspace, shards, motion: Motion::Confirm };
         proposal.shards.iter().all(|&led| self.vote_in(led, &proposal, Ok(()), base) == Ok(AGREED))

@@ -144,7 +144,8 @@ impl Checked {
         if checked.place.keyspace == keyspace {
             Ok(Self { only_recalls, ..checked })
         } else if env.table().is_some_and(|table| table.is_draining(keyspace) || table.is_deleted(keyspace)) {
-            // The keyspace was flushed, so the client's next attempt finds the keyspace that has the name now.
+            // The keyspace has been deleted or flushed, and its name now belongs to a new one. Have the client retry,
+            // so that its next attempt goes to the new keyspace.
             Err(Rejection::Contended)
         } else {
             Err(Rejection::UnknownKeyspace)
@@ -162,8 +163,8 @@ impl Checked {
         }
     }
 
-    /// Whether the request is a retry of a strong write whose first attempt may have meant another keyspace by this
-    /// name.
+    /// Whether the request is a retry of a strong write, and its keyspace may have received its name only after the
+    /// first attempt. That attempt may then have been applied to another keyspace, which had the name at the time.
     pub(super) fn may_have_run_elsewhere(&self, request: &RequestRef<'_>, env: &Env) -> bool {
         let is_older = |write: &WriteRef<'_>| env.is_renamed_since(self.place.keyspace, write.stamp);
         request.write.as_ref().is_some_and(|write| write.attempt > 0 && self.is_strong() && is_older(write))

@@ -288,7 +288,8 @@ impl Request for Confirm {
             Event::Reply(from, PeerReply::Confirmed { except }) => {
                 let is_leader = self.awaited_leader.take_if(|leader| *leader == from).is_some();
                 if self.checked.is_strong() && !is_leader && except.len() == self.members.len() {
-                    // That owner lags or is a learner. Asking it again would cost each get another round trip.
+                    // This owner has confirmed none of the reads, so it lags or is a learner. Avoid it for a while,
+                    // since asking it again would cost each get another round trip.
                     env.peers.pass_over(from, env.base.now.mono);
                 }
                 if !self.is_hedged {
@@ -419,7 +420,8 @@ impl Confirm {
         Step::Done
     }
 
-    /// Refuses all reads so that their clients retry. Only the clients know the keyspace name that they have asked for.
+    /// Refuses all reads of the batch, so that their clients retry. The reads cannot be restarted here, because the
+    /// batch has kept only the keyspace's id, and the name that the clients used may now mean another keyspace.
     fn refuse(&mut self, env: &mut Env) -> Step {
         for to in self.members.iter_mut().filter_map(|member| member.to.take()) {
             to.send(self.checked.refusal(Rejection::NoQuorum, env), env);

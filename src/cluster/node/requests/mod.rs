@@ -403,7 +403,8 @@ impl Requests {
         if let Some(row) = ready {
             self.start(row, env);
         }
-        // A batch of Redis commands is counted by its own keys instead.
+        // Count the request toward its sector's load. A batch of Redis commands is sent under a reserved internal key
+        // and is skipped here, because the keys that its commands use are counted instead.
         if !(checked.is_strong() && is_reserved(request.key)) {
             env.count_load(checked.place.shard());
         }

@@ -72,7 +72,7 @@ pub(super) struct Forward {
     is_overloaded: bool,
     /// Whether this is a strong read to whose answer this node may still add its own vote.
     may_confirm: bool,
-    /// The most copies that an owner found unreadable.
+    /// The highest number of unreadable copies of the key that any owner has reported in a refusal.
     unreadable: u8,
     /// Owners tried since the last pause.
     tried: SmallVec<[NodeId; 4]>,
@@ -505,7 +505,8 @@ impl Forward {
     }
 }
 
-/// Whether this node's vote and that of any other holder are a majority in a strong request's shard.
+/// Whether this node can supply the second vote for a strong read: it holds a usable copy, is no learner, and a
+/// majority of the shard's owners is two. The leader's vote and this node's are then a majority.
 fn is_second_vote(checked: &Checked, env: &Env) -> bool {
     let (shard, replica) = (checked.place.shard(), &env.replica);
     let is_voter =

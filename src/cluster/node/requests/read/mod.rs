@@ -94,7 +94,8 @@ impl Request for Read {
 
     fn on(&mut self, event: Event, env: &mut Env) -> Step {
         if self.enforced != env.replica.enforced_fence() {
-            // The copies collected so far may have keys that are reaped by now.
+            // The reaping fence has risen, so the copies collected so far may hold values whose tombstones have been
+            // reaped since. Discard them: end the read if it is already answered, and otherwise start it again.
             if self.to.is_none() {
                 return Step::Done;
             }

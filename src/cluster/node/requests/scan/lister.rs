@@ -21,7 +21,7 @@ pub struct Lister {
     emptied: ShardMap<u64>,
 }
 
-/// What a copy says of its key.
+/// The state of a key according to this node's copy alone.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
     /// The key is internal, and no client's.

@@ -49,7 +49,8 @@ pub(super) struct Gather {
 enum Lack {
     /// Too few owners have answered, or too few that agree in their term.
     Majority,
-    /// A tombstone on a minority may hide an acknowledged value.
+    /// The owners' listings differ, and must be requested again with deleted and expired keys included. A tombstone
+    /// that only a minority holds may hide an acknowledged value.
     DeadKeys,
     /// Many keys are in sectors that have had no checkpoint since their leader changed.
     Checkpoints,

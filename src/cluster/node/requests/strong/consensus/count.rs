@@ -67,7 +67,8 @@ pub struct Reports {
 pub struct Count {
     /// Who awaits the decision. `None` once the proposal is decided, or if nobody awaits it.
     pub proposer: Option<Proposer>,
-    /// The votes in the first shard, and in every shard in which all owners have voted as in the first.
+    /// The tally of votes in the proposal's first shard. It also serves for every other shard in which all owners have
+    /// voted the same way. The remaining shards have their own tallies in `others`.
     usual: Tally,
     others: BTreeMap<u16, Tally>,
 }
