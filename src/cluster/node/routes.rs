@@ -16,8 +16,9 @@ pub struct Route {
     /// A number for the shard's set of slots. Within one table, a keyspace's shards with the same owners have the same
     /// number.
     pub owners: u32,
-    /// Strong keys can change together in one proposal if their shards have the same group. A group is named by the
-    /// first sector with these owners. The shards whose home is a moving sector are a group by themselves.
+    /// The shard's group. Strong keys can change together in one proposal if their shards have the same group. A group
+    /// is named by the first sector that has these owners. A sector that is moving forms a group of its own, with the
+    /// shards that are stored at its owners.
     pub group: SectorId,
     /// This node stores the shard. Both nodes of a moving slot do.
     pub is_owner: bool,
@@ -105,7 +106,8 @@ impl Relocation {
         };
         let sectors: Vec<Sector> = table.sector_ids().map(|sector| owners_of((keyspace, sector))).collect();
         let mut routes = routes_of(&sectors, me, table.copies_of(keyspace));
-        // All these moves end in one table. So shards that have the same slots now will always have the same owners.
+        // All moves of a change of placement finish at once, in one new table. So shards that have the same replica
+        // slots now will keep equal owners, and can form one group although they are moving.
         routes.iter_mut().for_each(|route| route.group = SectorId(route.owners as u16));
         Self { sectors, routes }
     }

@@ -28,8 +28,9 @@ struct Grace {
 }
 
 impl Seals {
-    /// Follows the change from the table `before` to `table`. A node that has just started gives no grace, since it may
-    /// have confirmed the seal before its restart.
+    /// Begins a grace period for each keyspace that was sealed (closed to writes) between the tables `before` and
+    /// `table`. `before` is `None` when the node has just started. It then begins no grace period, because it may have
+    /// confirmed the seal before its restart.
     pub fn follow(&mut self, before: Option<&Table>, table: &Table, now: Instant) {
         self.is_any_standing = table.sealed().next().is_some();
         self.graces.retain(|_, grace| now < grace.until);
@@ -70,7 +71,8 @@ impl Env {
         table.revisions.get(&keyspace).map(|revision| revision.epoch).filter(|_| is_fenced)
     }
 
-    /// Whether a peer's proposal may serve a client that a sealed or deleted keyspace must refuse.
+    /// Whether a peer's proposal must be refused, because the peer did not know yet that the keyspace is sealed or
+    /// deleted. Voting for it would let that peer serve a client's request which the keyspace no longer allows.
     #[inline]
     pub(super) fn is_outdated(&self, from: NodeId, proposal: &Proposal) -> bool {
         let deleted_in = self.deleted_in(proposal.keyspace);

@@ -245,8 +245,8 @@ impl Node {
     #[must_use]
     pub fn self_report(&self) -> SelfReport {
         let Env { base, replica, peers, .. } = &self.env;
-        // Whether a shard in which this node may not vote yet waits for a move, a repair or an owner, and not for this
-        // node's start.
+        // A learner is a shard in which this node may not vote yet. The report leaves out the learners that wait for
+        // something other than the node's start: a move, the repair of a damaged copy, or an owner that is down.
         let is_held_up = |shard: Shard| {
             let is_down =
                 |shared: Shared| shared.others.iter().any(|&owner| peers.health(owner) == Health::Down);

@@ -31,7 +31,8 @@ impl Node {
         for &peer in source.nodes().iter().filter(|&&peer| peers.is_linked(peer)) {
             base.notify(peer, Lane::Foreground, question(now));
         }
-        // Even if their clocks do not count, this measures the round trip.
+        // Also ask the neighbours whose clocks are not used for the cluster's time, in order to measure the round trip
+        // to them.
         for peer in peers.neighbours().filter(|peer| !source.nodes().contains(peer)) {
             base.notify(peer, Lane::Foreground, PeerRequest::AskTime(now));
         }

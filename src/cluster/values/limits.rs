@@ -24,13 +24,14 @@ pub(crate) const REDIS_STEPS_MAX: usize = 250_000_000;
 /// The work that a long step may do for each byte of its size, in steps of about a nanosecond. Moving a byte from a
 /// sorted set to a list through a script takes about that much.
 pub(crate) const LONG_STEPS_PER_BYTE: usize = 8;
-/// A long step may use one key for this many bytes of its size, which is about what a key takes in the leader's memory
-/// meanwhile.
+/// A long step (a very large command, MULTI or script) may use as many keys as its size limit divided by this number of
+/// bytes. That is about the memory that one key takes at the leader while the step runs.
 pub(crate) const LONG_STEP_BYTES_PER_KEY: usize = 1024;
-/// In a long step, a command that reads or adds new data earns its script this many times its own work. That covers
-/// what the script does with the data.
+/// In a long step, a script's work limit grows whenever one of its commands reads or adds data that was not used
+/// before. It grows by this many times that command's work, which covers what the script does with the data.
 pub(crate) const EARNED_PER_STEP: usize = 8;
-/// The work that a script earns for each further key, and for each such command, in steps of about a nanosecond.
+/// The least amount by which a script's work limit grows in a long step, for each further key that it loads and each
+/// command that uses new data. The unit is steps of about a nanosecond.
 pub(crate) const EARNED_STEPS_MIN: usize = 20_000;
 /// The size of a collection's pages in bytes, and of the largest collection that stays in its key's value.
 pub const PAGE_BYTES: usize = 1024;

@@ -1,4 +1,5 @@
-//! When "not found" may be said: a tombstone knows of no later write either.
+//! Tests of when a get may answer "not found". One owner's tombstone or expired value is not enough, because another
+//! owner may have a later write.
 
 use super::hints::{four, place_in};
 use super::*;

@@ -1,4 +1,4 @@
-//! The reads of a backup leave the loop to others.
+//! Tests that a backup's reads do not hold up the event loop: a turn that loads one page of values begins no other.
 
 use super::*;
 use gtstore_engine::testing::carry_out_read;

@@ -289,7 +289,8 @@ impl Cluster {
         (host.disk, host.writer) = (disk, LogWriter::default());
     }
 
-    /// A node starts again as a learner, as after damage or a restore.
+    /// Restarts a node as a learner in this shard, as after damage or a restore: it may not vote until it has caught
+    /// up.
     pub(super) fn lose_copy(&mut self, id: u32, shard: Shard) {
         let engine = &mut self.host(id).node.env.replica.engine;
         engine.store_votes(shard, Votes { is_learner: true, ..engine.votes(shard) }, Durability::Sync);

@@ -1,4 +1,5 @@
-//! A client may send any context: what it claims must not harm more than the key it is sent for.
+//! Tests of puts with a forged causal context. A client may send any context, so a false one must harm no key but the
+//! one that it is sent for.
 
 use super::*;
 use crate::limits::{CLAIMED_SEQ_MAX, HISTORY_ACTORS_MAX};

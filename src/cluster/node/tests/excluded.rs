@@ -50,7 +50,8 @@ fn writers(stage: &Stage) -> [Vec<u32>; 4] {
     })
 }
 
-/// Plays node 2 in comparisons. It has none of node 1's keys, but has listed `offered` before it reaped them.
+/// Answers anti-entropy comparisons as node 2, which has none of node 1's keys. It still lists the keys in `offered`,
+/// as if it had reaped them just after listing them.
 fn compare_with_empty(stage: &mut Stage, offered: &[&'static str]) {
     compare(stage, offered, Fence(5));
 }

@@ -1,4 +1,4 @@
-//! How the process of a node ends when it leaves.
+//! Tests of how a node's process stops when the node leaves the cluster.
 
 use super::*;
 

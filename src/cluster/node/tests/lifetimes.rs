@@ -91,7 +91,8 @@ impl Stage {
         }
     }
 
-    /// Ten seconds pass with this wall clock, while the peers report `long_past_ms`.
+    /// Lets ten seconds pass while node 1's wall clock stays at `wall_ms`. The peers' heartbeats say that their clocks
+    /// passed `long_past_ms` long ago, so that values which expired before then may be removed.
     fn run_among_clocks(&mut self, wall_ms: u64, long_past_ms: u64) {
         for beat in 1..=100 {
             self.turn_at(wall_ms);

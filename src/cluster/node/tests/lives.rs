@@ -217,7 +217,8 @@ fn a_restored_copy_that_only_a_new_owner_is_ahead_of_waits_for_the_other_holder(
     assert!(!is_outdated(&mut stage));
 }
 
-/// Node 1 is sent a shard in doubt by each of `sources`. Its other owners are node 3 and `owner`.
+/// Starts node 1, and has each of `sources` tell it that the shard which it was sent may lack writes. The shard's other
+/// owners are node 3 and `owner`.
 fn inheriting(sources: &[u32], owner: u32) -> Stage {
     let mut table = table(1, settled(&[1, 2, 3]));
     table.sectors[usize::from(place().sector.0)].slots = settled(&[1, 3, owner]);

@@ -12,7 +12,7 @@ const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 pub(super) const SHARD: (KeyspaceId, SectorId) = (KeyspaceId(0), SectorId(0));
 const TENURE: Tenure = Tenure { incarnation: Incarnation(1), setbacks: 0 };
 
-/// Node 1 of four, first owner of three, with a tombstone of each key.
+/// Starts node 1 in a cluster of four. It is the first of the shard's three owners, and has a tombstone of each key.
 fn stage() -> Stage {
     stage_with(Planted::NONE)
 }

@@ -1,4 +1,4 @@
-//! A coordinator whose own disk is slow: others answer for it.
+//! Tests that a coordinator whose own disk is slow gets the value for a read from another owner.
 
 use super::*;
 use crate::limits::HEDGE_DELAY_US;

@@ -1,4 +1,5 @@
-//! Picks the answered requests that are worth a note: slow ones, a sample, and those of followed prefixes.
+//! Picks the answered requests that are worth recording: slow ones, a random sample, and those whose keys have a prefix
+//! that an operator follows.
 //!
 //! While nobody looks, a request that is not slow costs one comparison. Each kind of pick has a budget for a second, so
 //! overload does not make sampling more expensive. The node has one sampler and the Redis port another, and the server
@@ -112,7 +113,8 @@ impl Sampler {
         took_us >= self.floor_us
     }
 
-    /// Whether this second's budget for followed prefixes is used up, so that further such requests are missed.
+    /// Whether this second's budget for recording requests with a watched key prefix is used up, so that further such
+    /// requests are missed.
     #[must_use]
     pub fn is_saturated(&self) -> bool {
         self.second.followed >= FOLLOWED_PER_SECOND

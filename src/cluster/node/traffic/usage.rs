@@ -42,7 +42,8 @@ pub struct Gauge {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Level {
     Room,
-    /// The write must wait for evictions, or until the writes before it can be weighed.
+    /// The write must wait until keys have been evicted, or until the writes in flight are stored and their bytes are
+    /// counted.
     Behind,
     Full,
 }

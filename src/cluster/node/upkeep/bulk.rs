@@ -70,7 +70,8 @@ impl Batch {
         env.base.wait_for_disk(DiskWait::new(Owner::Upkeep(task), loaded, &self.on_disk, deadline))
     }
 
-    /// The message that carries the batch. It must be sent in the turn in which it was read, under that fence.
+    /// The message that carries the batch. It names the present reaping fence as the one under which the objects were
+    /// read, so it must be made in the same turn of the event loop in which they were read.
     pub(super) fn into_message(self, role: TransferRole, place: Place, env: &Env) -> PeerRequest {
         PeerRequest::Transfer { role, place, fence: env.replica.fence(), entries: self.entries }
     }

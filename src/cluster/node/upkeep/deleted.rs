@@ -30,13 +30,15 @@ impl Deleted {
         }
     }
 
-    /// When the next slice is due. An idle search needs no timer, because the node ticks for each report.
+    /// When the next slice is to be dropped; `None` if nothing is being dropped. The periodic search for deleted
+    /// keyspaces needs no timer, because the node already wakes up for its reports to the manager.
     pub(super) fn wake(&self) -> Option<Instant> {
         self.is_busy.then_some(self.look_at)
     }
 }
 
-/// The deleted keyspaces that still drain, or of which the engine has keys or hints.
+/// The deleted keyspaces that are not gone yet: the table still lists them as draining, or the engine has keys or hints
+/// of them.
 pub(super) fn undropped(env: &Env) -> BTreeSet<KeyspaceId> {
     let Some(table) = env.table() else { return BTreeSet::new() };
     let stored = env.replica.engine.keyspaces().map(keyspace_of).filter(|&id| table.is_deleted(id));

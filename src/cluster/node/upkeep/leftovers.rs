@@ -94,7 +94,8 @@ fn leftovers(env: &Env) -> impl Iterator<Item = Shard> {
 
 fn is_droppable(shard: Shard, env: &Env) -> bool {
     let Some(sector) = env.table().map(|table| table.home_sector(shard)) else { return false };
-    // A node that is down learns the table before it serves again.
+    // Every other member must have the table in which the shard moved away. A node that is down need not, because it
+    // fetches the current table before it serves requests again.
     let knows = |node| {
         env.peers.health(node) == Health::Down || env.peers.heartbeat(node).vitals.epoch >= sector.conf_epoch
     };

@@ -302,8 +302,9 @@ impl View {
         self.shards(Shard::default()).filter(|&shard| self.owns(shard))
     }
 
-    /// This node's shards among the next [`COMPARE_PLACES_MAX`], of all sectors or of one, and where the next page
-    /// begins. The other owners are in slot order, beginning behind this node.
+    /// Looks at the next [`COMPARE_PLACES_MAX`] shards from `from` on, and returns those that this node owns, and the
+    /// shard at which the next call continues. `only` restricts that to one sector. Each shard's other owners are
+    /// listed in slot order, beginning with the one after this node.
     pub fn owned_page(&self, from: Shard, only: Option<SectorId>) -> (Vec<Shared>, Option<Shard>) {
         let mut shards = self.shards(from).filter(|shard| only.is_none_or(|only| only == shard.1));
         let page = shards.by_ref().take(COMPARE_PLACES_MAX).filter_map(|shard| {
@@ -320,7 +321,7 @@ impl View {
         (page.collect(), shards.next())
     }
 
-    /// Whether a keyspace may have had another name in an earlier table.
+    /// Whether a keyspace has been changed since the table of `epoch`, so that it may have had another name then.
     pub fn is_revised_since(&self, keyspace: KeyspaceId, epoch: Epoch) -> bool {
         self.table().is_some_and(|table| table.is_revised_since(keyspace, epoch))
     }

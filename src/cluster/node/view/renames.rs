@@ -54,12 +54,13 @@ impl Renames {
         self.names.get(&keyspace).is_none_or(|seen| now >= seen.after_ms(FENCE_GRACE_MS))
     }
 
-    /// Whether a write with this stamp may be older than the keyspace's name. `time` is the cluster's at `now`.
+    /// Whether a write with this stamp may have been first sent before the keyspace got its present name. `time` is the
+    /// cluster's time at the instant `now`.
     pub fn is_since(&self, keyspace: KeyspaceId, stamp: Stamp, now: Instant, time: WallMs) -> bool {
         self.names.get(&keyspace).is_some_and(|&seen| may_precede(stamp, seen, now, time))
     }
 
-    /// Whether a write with this stamp may be older than the keyspace's durability.
+    /// Whether a write with this stamp may have been first sent before the keyspace's durability was last changed.
     pub fn has_other_durability_since(
         &self,
         keyspace: KeyspaceId,

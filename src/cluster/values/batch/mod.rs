@@ -375,7 +375,8 @@ fn run_calls(
             view = view
                 .with_page_cache(paging.filter(|it| Some(it.key) == key.as_ref()).map(|it| it.page_cache));
         }
-        // The sender may not use other keys or their pages.
+        // Refuse a command that names any key but the batch's own. The sender could otherwise reach other keys and
+        // their pages.
         if call.keys().any(|named| Some(named) != key.as_ref()) {
             return Err(Status::Unmet);
         }

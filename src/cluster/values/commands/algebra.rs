@@ -23,7 +23,8 @@ enum Aggregate {
     Sum,
     Min,
     Max,
-    /// The sum of the weights alone.
+    /// AGGREGATE COUNT: each score counts as 1, so the result is the sum of the weights of the keys that have the
+    /// member.
     Count,
 }
 

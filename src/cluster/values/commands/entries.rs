@@ -33,7 +33,8 @@ pub(super) struct Entries {
     members: Members,
 }
 
-/// How a member of a sorted set is found, whose entries are in the order of their scores.
+/// How a sorted set's member is looked up by name. A binary search cannot find it, because the entries are ordered by
+/// score.
 #[derive(Clone, Debug)]
 enum Members {
     /// By a linear scan. The number counts the lookups so far.

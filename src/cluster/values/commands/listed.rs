@@ -95,7 +95,8 @@ struct Page {
 }
 
 impl Lack {
-    /// The reply by which a leader asks for this listing. No script can return it, since it has a nil array.
+    /// The reply by which a leader that runs a script tells the sender that the script needs this listing. It begins
+    /// with a nil array, which no script can return, so it cannot be mistaken for the script's own reply.
     pub(crate) fn reply(&self) -> Reply {
         let mut words = Vec::new();
         if let Self::Scan(Scan { cursor, pattern, count, kind, .. }) = self {
@@ -272,7 +273,8 @@ impl View<'_> {
         }
     }
 
-    /// The listed keys from a scan's cursor on, with the keys that were written here in place of their listed state.
+    /// One page of a SCAN, from its cursor on. The keys come from the listing, corrected by what the running commands
+    /// have created or deleted.
     fn listed_page(&self, scan: &Scan) -> Result<Page, Reply> {
         let (lister, from) = (self.lister()?, Position::of_cursor(scan.cursor));
         let part = lister.listings().part(scan).map_err(|lack| lacking(lister, lack))?;

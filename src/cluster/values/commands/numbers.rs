@@ -21,7 +21,7 @@ pub fn integer(word: &[u8]) -> Result<i64, Reply> {
     text.and_then(|text| text.parse().ok()).ok_or(Reply::NOT_AN_INTEGER)
 }
 
-/// An integer whose sign is a direction, and which can be negated.
+/// Parses a count whose sign selects a direction or a mode. `i64::MIN` is refused, because it cannot be negated.
 pub(super) fn signed_count(word: &[u8]) -> Result<i64, Reply> {
     const RANGE: &str =
         "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";

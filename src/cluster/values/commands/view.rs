@@ -54,7 +54,8 @@ pub struct View<'a> {
     surroundings: Option<&'a dyn Surroundings>,
     /// The view has run a command that a full disk would refuse.
     pub(crate) needs_room: bool,
-    /// The running script has taken something out of a key, so its further commands need no room.
+    /// The running script has removed something from a key, as a worker does when it takes a job from a queue. Its
+    /// further commands are then allowed even if the disk or the keyspace is full, so that a full queue can be drained.
     pub(crate) is_draining: bool,
     now_ms: u64,
     random: u64,

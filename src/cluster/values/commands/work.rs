@@ -62,7 +62,8 @@ impl Work {
         self.steps_max.set(steps_max);
     }
 
-    /// Notes that these steps went into data that the commands had not used before.
+    /// Raises the scripts' work limit in a long step, because `steps` of work were spent on keys or pages that the
+    /// commands had not used before.
     pub(crate) fn earn(&self, steps: usize) {
         let earned = self.earned().saturating_add(EARNED_STEPS_MIN + steps.saturating_mul(EARNED_PER_STEP));
         self.earned.set(earned.min(self.steps_max.get()));

@@ -97,8 +97,9 @@ impl<'a> PagedFields<'a> {
         Ok(lasting?.into_iter().zip(timed?).map(field).collect())
     }
 
-    /// Names with their values from a cursor on, and the next cursor. Both trees have one order, so a field that
-    /// moves between them is returned once.
+    /// Names with their values from a cursor on, and the next cursor. The tree of fields without an expiry and the tree
+    /// of those with one are both ordered by the name's hash. So a field that moves between them during a scan is
+    /// returned only once.
     pub(crate) fn scan(&mut self, cursor: u64, count: usize) -> Result<(Vec<[Bytes; 2]>, u64), Fault> {
         let [lasting, timed] = [NAMES, TIMED].map(|tree| self.paged.scan_in(tree, cursor, count));
         let ((mut pairs, first), (timed, second)) = (lasting?, timed?);

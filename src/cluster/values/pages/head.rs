@@ -283,7 +283,7 @@ impl<'a> Paged<'a> {
         self.sheaf.delete_trees(&self.roots)
     }
 
-    /// The trees that have the entries in the order of their positions.
+    /// The indexes of the trees that, read one after the other, give all entries in the order of their positions.
     fn in_order(&self) -> Range<usize> {
         if self.kind == Kind::Hash {
             return 0..self.roots.len().min(fields::BY_TIME);

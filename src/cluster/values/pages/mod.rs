@@ -313,7 +313,8 @@ impl Effort {
         }
     }
 
-    /// A limit with room for one large element, so that any step can use one. A sorted set has each member twice.
+    /// Returns `bytes_max` plus room for the largest element seen so far, so that one large element never exceeds the
+    /// limit by itself. The element counts twice, because a sorted set stores each member in two trees.
     fn beside_largest(&self, bytes_max: usize) -> usize {
         bytes_max + 2 * self.largest_bytes
     }

@@ -416,7 +416,8 @@ impl Runner {
         if self.kind != Kind::Reads && self.is_late(0, env) {
             return self.give_up(Rejection::Contended, env);
         }
-        // Check again, because the keys' leaders have sent their tables by now.
+        // Check again whether an earlier attempt may have stored its decision in another keyspace. The keys' leaders
+        // have sent their cluster tables by now, so this node may have learned of a rename since the first check.
         if self.may_have_record_elsewhere(env) {
             return self.give_up(Rejection::Unconfirmed, env);
         }

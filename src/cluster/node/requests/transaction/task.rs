@@ -106,9 +106,9 @@ impl Client {
         })
     }
 
-    /// Like [`awaits`](Self::awaits), for steps that may wait for a lock. They wait only while twice the time for
-    /// `phases` further phases is left: in a long queue every run gets its lock at the last moment, and must still
-    /// finish.
+    /// Like [`awaits`](Self::awaits), for steps that may wait for a lock. `phases` is the number of phases that follow
+    /// this one. The steps stop waiting when only twice the expected time of those phases is left. The margin is needed
+    /// because in a long queue every transaction gets its lock at the last moment, and must still finish in time.
     pub(super) fn awaits_locks(&self, steps: Vec<(Address, Step)>, phases: u64, env: &Env) -> Next {
         let waits_until = self.last_start(2 * phases, env);
         Next::Steps(Steps {

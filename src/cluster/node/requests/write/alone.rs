@@ -91,8 +91,9 @@ impl Write {
         self.advance(verdict, env)
     }
 
-    /// Reads the object again, because a fence was raised since. Returns false if its values are not in memory, or
-    /// it no longer accounts for the write. Anti-entropy covers such rare cases.
+    /// Reads the key's object again, because the reaping fence has been raised and peers refuse objects that were read
+    /// before that. Returns false if the object's values are not in memory, or if its causal context no longer covers
+    /// this write. Such cases are rare, and are left to anti-entropy.
     pub(super) fn read_under_new_fence(&mut self, env: &mut Env) -> bool {
         let dot = self.only().dot;
         let Some(object) = self.read_held(env).filter(|held| held.context().covers(dot)) else {

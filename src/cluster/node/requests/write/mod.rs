@@ -56,7 +56,8 @@ pub(super) struct Write {
     /// The writes that have not left the batch, in order.
     members: Vec<Member>,
     records: Records,
-    /// Whether there is just one record, which can then be replaced without changing what a reply means.
+    /// Whether the batch has only one record. Replies name records by their index, so only then can the record be
+    /// replaced, as when the write's stamp is raised.
     is_alone: bool,
     is_delete: bool,
     /// The fence under which the objects were read.
@@ -100,7 +101,9 @@ enum Phase {
     Storing,
     /// The quorum is out of reach. The answers wait for the local copy, so that it is counted.
     Hopeless,
-    /// The quorum is reached, but the write was replaced before it could be raised. It is checked again at `until`.
+    /// The quorum is reached, but an owner has a concurrent write with a higher stamp. This write's stamp cannot be
+    /// raised above it, because a later write has replaced this one. The answer waits, and the key is checked again at
+    /// `until`.
     Overtaken {
         until: Instant,
     },
@@ -168,7 +171,7 @@ impl Write {
         })
     }
 
-    /// The write of that name, unless it is answered or has left the batch.
+    /// The batch's write with the id `name`, unless it has been answered or has left the batch.
     pub(super) fn unanswered(&mut self, name: WriteName) -> Option<&mut Member> {
         self.members.iter_mut().find(|member| member.name == name && member.to.is_some())
     }

@@ -112,8 +112,8 @@ fn check_not_stale(shard: Shard, env: &Env) -> Result<(), Rejection> {
     if has_met_one || others.is_empty() { Ok(()) } else { Err(Rejection::NoQuorum) }
 }
 
-/// The dots of tombstones and long-expired values. A new write replaces them unseen, or they would stay concurrent for
-/// ever.
+/// The dots of tombstones and long-expired values. A new write replaces them even if its client has not read them.
+/// Otherwise they would stay concurrent siblings for ever.
 fn dead_siblings(checked: &Checked, held: &Outline, env: &Env) -> Vec<Dot> {
     let expires = held.siblings().iter().any(|sibling| sibling.expiry.is_some());
     let owners = checked.slots(env).iter().map(Slot::holder);

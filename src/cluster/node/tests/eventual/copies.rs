@@ -1,4 +1,5 @@
-//! An owner that has lost an acknowledged write makes no quorum with the owner that has missed it.
+//! Tests that an owner which has lost an acknowledged write does not form a read quorum with an owner that never got
+//! the write. Such a quorum would return stale data.
 
 use super::*;
 use crate::tests::terms;

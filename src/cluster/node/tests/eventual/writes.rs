@@ -68,7 +68,8 @@ fn a_new_owner_makes_no_quorum_before_it_has_the_copy() {
         cluster.store(1, "a");
         cluster.connect(&[2, 3]);
         cluster.store(2, "b");
-        // The two owners that have the write are slow, so nothing is streamed either.
+        // Hold all messages from nodes 2 and 3, the only owners that have "b". So they neither answer the get, nor
+        // stream their copy to the new owner, node 4.
         cluster.connect(&NODES);
         cluster.hold(|message| matches!(message, (_, 2 | 3, _)));
         cluster.begin_move(&NODES);

@@ -13,7 +13,7 @@ use gtstore_protocol::wire::client::{ClientReply, Comparison, Op, TransactionCal
 use gtstore_protocol::wire::local::LocalRequest;
 use gtstore_protocol::wire::peer::{Motion, Position, Scan};
 
-/// Longer than a request is repeated.
+/// A time in milliseconds after which a request is no longer retried.
 const GIVEN_UP_MS: u64 = 2500;
 
 impl Cluster {

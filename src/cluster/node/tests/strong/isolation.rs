@@ -1,4 +1,5 @@
-//! A node knows when it is apart from its cluster, and closes its subscribers.
+//! Tests that a node notices when it is cut off from the majority or is leaving, and then closes its subscribers'
+//! connections.
 
 use super::*;
 use crate::Bit;

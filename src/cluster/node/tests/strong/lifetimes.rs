@@ -1,4 +1,4 @@
-//! Lifetimes under wrong clocks.
+//! Tests that values with a TTL expire neither early nor late, and stay expired, when nodes' clocks are wrong.
 
 use super::*;
 

@@ -1,4 +1,5 @@
-//! A flush that replaces a keyspace, and an eviction beside a write. The simulator has the other rules of bounds.
+//! Tests of flushing a keyspace, of closing it to writes, and of an eviction that races with a write. The simulator
+//! covers the other rules for keyspaces with a size limit.
 
 use super::*;
 use crate::Bit;

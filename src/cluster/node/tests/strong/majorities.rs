@@ -1,4 +1,5 @@
-//! A `sync` shard that has lost its majority is refused until an operator accepts that. Any other goes on.
+//! Tests of a shard that has lost a majority of its copies. With the durability `sync`, its requests are refused until
+//! an operator accepts the loss. With any other durability it goes on serving.
 
 use super::calls::SHARD;
 use super::*;

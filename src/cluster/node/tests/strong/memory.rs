@@ -11,7 +11,7 @@ use gtstore_values::batch::Head;
 use gtstore_values::call::Call;
 
 const BUDGET: Budget = Budget { bytes: 128 << 20 };
-/// One percent of the memory by which the stages are reckoned.
+/// One percent of the memory budget without its reserve. The thresholds of memory pressure refer to that amount.
 const PERCENT: u64 = (BUDGET.bytes - MEMORY_RESERVE_BYTES) / 100;
 
 impl Cluster {

@@ -1,4 +1,5 @@
-//! What a Redis command has removed reaches its client through a retry at another leader, however long it is.
+//! Tests that a retry at another leader gets the whole reply of a Redis command such as LPOP, however long that reply
+//! is. Otherwise the elements that the command has removed would be lost.
 
 use super::calls::SHARD;
 use super::*;

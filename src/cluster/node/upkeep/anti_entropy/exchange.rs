@@ -221,7 +221,7 @@ impl Exchange {
 
     fn stop_waiting(&mut self, env: &mut Env) -> Option<Awaited> {
         let (row, awaited) = self.awaited.take()?;
-        // A wait for the disk ends by itself.
+        // Only the pending row of a request to the peer is ended here. The row of a disk read ends by itself.
         if !matches!(awaited, Awaited::Disk) {
             env.base.pending.end(row);
         }
@@ -346,7 +346,8 @@ impl Exchange {
         }
     }
 
-    /// In an outdated shard, drops what may have been reaped of a key that differs at the peer.
+    /// Called for a key that differs at the peer. If this node's copy of the shard is outdated, by a restore or by
+    /// missed rounds of reaping, drops the key's siblings that the other owners may have deleted and reaped meanwhile.
     fn drop_stale(&self, shard: Shard, key: &Key, env: &mut Env) {
         restored::drop_stale(shard, key, self.peer, env);
         let has_missed = env.replica.outdated_since().is_some_and(|since| since < self.reaped);

@@ -208,7 +208,8 @@ impl AntiEntropy {
         } else if self.rounds.sums.is_waiting() {
             COMPARE_RETRY_MS
         } else if !has_rounds || env.now() < self.rounds.next_at || (turns_page && !self.rounds.has_work()) {
-            // No partner is there. A node that has just started finds its peers in a moment.
+            // No exchange could begin, because no other owner is available. Try again soon, since a node that has just
+            // started finds its peers in a moment.
             COMPARE_RETRY_MS
         } else {
             self.pause_between_exchanges(env)

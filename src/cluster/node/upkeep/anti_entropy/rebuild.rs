@@ -48,7 +48,8 @@ impl Rebuild {
                 env.replica.trust.unreaped.remove(&shard);
             }
             if shared.others.is_empty() {
-                // Nobody is left to ask. A quarantine stays, for the operator to decide.
+                // The shard has no other owner to compare with, so stop treating it as possibly incomplete. If it is
+                // damaged, it stays in quarantine until the operator decides.
                 env.replica.trust.end_doubt(shard);
             }
             if !may_be_corrected(&shared, env) {

@@ -125,8 +125,8 @@ impl Backups {
         }
     }
 
-    /// Ends the snapshots whose backups have fallen silent. That needs no timer, because the node ticks for each
-    /// report.
+    /// Ends the snapshots whose backups have sent no request for too long. That needs no timer of its own, because the
+    /// node already wakes up for its periodic reports to the manager.
     pub fn tick(&mut self, env: &mut Env) {
         let is_abandoned = |cut: &Cut| {
             let kept_ms = if matches!(cut.stage, Stage::Checked) { CUT_KEPT_MS } else { UNCHECKED_CUT_MS };
@@ -219,7 +219,8 @@ impl Backups {
     }
 }
 
-/// This node's copies of strong shards. A copy has no root if an unmerged frame for it may have been chosen.
+/// Describes this node's copy of each strong shard by its Merkle root. The root is left out if the shard has a
+/// multi-key proposal that may have been chosen but is not applied yet, since the copy may then lack committed writes.
 fn copies(env: &Env) -> Vec<ShardCopy> {
     let (view, frames) = (&env.base.view, &env.replica.frames);
     let mut unmerged: BTreeSet<Shard> = frames.unmerged_shards().collect();

@@ -23,11 +23,12 @@ pub(super) struct Pages {
     queue: VecDeque<Read>,
     /// The read that waits for the disk, with its row and the number of its waits. The other reads wait behind it.
     loading: Option<(RowId, Read, u8)>,
-    /// Whether this turn has served a page from the disk. Values in the page cache arrive within the turn that asks for
-    /// them, which would otherwise go on through the whole queue.
+    /// Whether this turn of the event loop has already answered a backup's read with values from the disk. The next
+    /// read then waits for the next turn. Values in the OS page cache arrive in the turn that asks for them, so one
+    /// turn could otherwise serve the whole queue.
     has_loaded: bool,
     serve_at: Instant,
-    /// Whether clients have been served since a backup's reads last were.
+    /// Whether the node has served any client since it last served a backup's reads.
     pub(super) has_rivals: bool,
     /// Until this time more clients are expected, so pages are short and followed by a pause.
     yields_until: Instant,

@@ -139,7 +139,8 @@ impl Erasures {
         self.jobs.iter().any(|job| !job.selection.keyspace.is_strong() && job.rewrite.is_none())
     }
 
-    /// When a search wants its next slice. Abandoned erasures need no timer, because the node ticks for each report.
+    /// When a search is to take its next step. Forgetting abandoned erasures needs no timer, because the node already
+    /// wakes up for its periodic reports to the manager.
     pub(super) fn wake(&self) -> Option<Instant> {
         self.jobs.iter().any(|job| job.search.can_go_on()).then_some(self.look_at)
     }

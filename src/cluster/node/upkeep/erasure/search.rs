@@ -25,7 +25,8 @@ pub(super) struct Search {
     records_until: Option<WallMs>,
     /// Where the search goes on; `None` once it is over.
     cursor: Option<(Shard, Option<Key>)>,
-    /// Keys with a value that the driver has not dealt with, and the driver's number for this list.
+    /// The selected keys that were found with a value, and that the erasing client has yet to delete. `page` is the
+    /// number under which the client asks for this list.
     live: Vec<Key>,
     page: u32,
     findings: Findings,
@@ -79,7 +80,8 @@ impl Search {
         self.cursor.is_some() && self.live.len() < LIVE_KEYS_MAX
     }
 
-    /// Whether the search is over, and the index has had nothing of the erasure since the search began.
+    /// Whether the search has finished without finding a selected key, a hint of one or a record that must be gone, and
+    /// none of these has been written since the search began.
     pub(super) fn is_clean(&self) -> bool {
         let Findings { copies, hints, records, .. } = self.findings;
         self.round > 0 && self.cursor.is_none() && !self.is_disturbed && copies + hints + records == 0
@@ -113,8 +115,9 @@ impl Search {
         }
     }
 
-    /// Counts the selected keys in the held frames. A frame that was merged or dropped during the pass has disturbed
-    /// the search, or has left only garbage.
+    /// Counts the selected keys in the multi-key proposals that are logged here but not applied yet. A proposal that
+    /// ended during the search needs no counting. If it was applied, its writes have set `is_disturbed`. If it was
+    /// dropped, it has left only garbage in the log.
     fn look_at_frames(&mut self, selection: &Selection, env: &Env) {
         for (keyspace, Entry { sector, key, envelope, .. }) in env.replica.frames.entries() {
             let shard = (keyspace, sector);

@@ -297,7 +297,8 @@ impl Walk {
         if receivers::choose(delivery.from.shelf, self.owed_to, &self.refusals, env).is_none() {
             self.refusals = Refusals::default();
             if delivery.hints.len() <= 1 {
-                // If no fallback has room every hint is refused singly, so the walk must pause.
+                // Pause before the next batch. If no fallback has room, every hint is refused one by one, and the walk
+                // would otherwise send them all without a break.
                 self.phase = Phase::Idle(now.after_ms(WATCH_MS));
                 return env.peers.schedule.check_soon(now);
             }

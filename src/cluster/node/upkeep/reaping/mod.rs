@@ -34,7 +34,8 @@ use std::collections::{BTreeSet, VecDeque};
 /// The number of fence rounds within `--reap-after`. With this many, waiting for a round adds little to the keys that
 /// are held.
 const ROUNDS_PER_REAP_AFTER: u64 = 64;
-/// Nodes wait for different times before they lead a round, so that they seldom collide.
+/// The number of different delays, `TURN_MS` apart, that nodes wait before they lead a round. Because their delays
+/// differ, two nodes seldom begin a round at once.
 const TURNS: u32 = 7;
 const TURN_MS: u64 = 30;
 
@@ -113,7 +114,7 @@ impl Reaping {
         env.replica.end_round(round.fence);
         let pause_ms = (env.base.options.reap_after_ms / ROUNDS_PER_REAP_AFTER)
             .clamp(REAP_ROUND_PAUSE_MS_MIN, REAP_ROUND_PAUSE_MS_MAX);
-        // The leader of this round gets the first turn at the next.
+        // The node that has led this round waits the shortest time, and so usually leads the next round too.
         let is_leader = self.round.as_ref().is_some_and(|own| own.promised == round.fence);
         let turn_ms = if is_leader { 0 } else { REAP_RETRY_MS + turn(env.me(), self.rounds) * TURN_MS };
         self.round_at = env.now().after_ms(pause_ms + turn_ms);

@@ -50,8 +50,9 @@ pub(super) struct Found {
 }
 
 impl Scan {
-    /// Looks at the next keys, and returns the candidates and the pause until the next step in milliseconds. The scan
-    /// does not lap `oldest`, the position of the oldest candidates that are not reaped yet.
+    /// Looks at the next keys, and returns the candidates and the pause until the next step in milliseconds. `oldest`
+    /// is the position of the oldest candidates that are not reaped yet. The next pass of the scan waits before that
+    /// shard, so that it does not find the same keys again.
     pub(super) fn step(
         &mut self,
         attendance: &Attendance,

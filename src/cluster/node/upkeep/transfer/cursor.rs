@@ -21,8 +21,9 @@ pub(super) struct Cursor {
 /// The keyspaces that a cursor walks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Scope {
-    /// The keyspaces with data in a moving slot that has this index in its sector. Keyspaces with fewer replicas have
-    /// none. A keyspace that is together has all its shards in the slots of its home, and none in any other.
+    /// The keyspaces with data in a moving replica slot that has this index in its sector. Keyspaces with too few
+    /// replicas to use that slot are left out. A keyspace with the placement `Together` has all its shards at the
+    /// owners of one sector, its home, and so moves only with that sector's slots.
     Slot(usize),
     /// These keyspaces, which are being redistributed. The receiver has yet to say which of them it has already.
     Offered(Vec<KeyspaceId>),

@@ -170,7 +170,8 @@ impl Stream {
     }
 
     fn resume_at(&mut self, mut cursor: Cursor) -> Cursor {
-        // The slot may have changed its index while the cursor was in flight.
+        // Use the replica slot's present index. A new table may have changed it while the chunk with this cursor was in
+        // flight.
         if let Scope::Slot(rank) = self.start.scope {
             cursor.scope = Scope::Slot(rank);
         }
@@ -261,7 +262,8 @@ impl Transfers {
                 self.end_chunk(id, true, env);
                 self.stream(env);
             }
-            // The receiver now asks the leaders for checkpoints, or heals its copy. Other sectors go on meanwhile.
+            // The receiver is not ready: it must first get checkpoints from the shards' leaders, or repair its copy. So
+            // ask it again later, and stream other sectors meanwhile.
             Event::Reply(..) if matches!(chunk.cargo, Cargo::Arrival(_) | Cargo::Offer) => {
                 let from = chunk.from.clone();
                 env.base.pending.end(id);
@@ -278,7 +280,8 @@ impl Transfers {
                 }
                 env.base.pending.wait(id, Wait::until(chunk.retry_at));
             }
-            // Tables or fences are being exchanged, which takes only a moment.
+            // Any other refusal means that the two nodes have different tables or reaping fences. They exchange those
+            // within a moment, so send the chunk again soon.
             Event::Reply(..) => {
                 chunk.retry_at = chunk.retry_at.min(env.now().after_ms(TRANSFER_AGAIN_MS));
                 env.base.pending.wait(id, Wait::until(chunk.retry_at));
@@ -512,7 +515,8 @@ impl Transfers {
     }
 }
 
-/// A planted bug: a stream ends only at an instant when no quorum runs.
+/// Whether the stream must not end yet because of a bug that the simulator injects. With that bug, a stream ends only
+/// at an instant when this node coordinates no quorum request.
 fn waits_for_quiet(env: &Env) -> bool {
     env.is_planted(Mutant::WaitForEqualCopies) && env.base.pending.oldest_fence().is_some()
 }

@@ -21,8 +21,8 @@ use std::ops::Range;
 
 pub(crate) const ANCHOR: &str = "gtstore-anchor";
 pub(crate) const PROBE: &str = "gtstore-probe";
-/// The overhead in bytes that is charged for an entry beside its fields, and for each of its two pending records beside
-/// the consumer's name.
+/// The overhead in bytes that is charged for each stream entry, in addition to its fields. A delivery to a consumer
+/// group also writes two records of the pending entry. Each is charged this overhead plus the consumer's name.
 const ENTRY_BYTES: usize = 32;
 
 /// The words of an XREAD or an XREADGROUP.

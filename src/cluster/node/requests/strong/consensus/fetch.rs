@@ -19,8 +19,8 @@ pub struct Takeovers {
     fetches: BTreeMap<RowId, Fetch>,
     /// The keys whose recovery goes on when the leader next runs its ready jobs.
     pub ready: Vec<CellId>,
-    /// Keys with large values whose recovery waits for room on the links. They are ready again when any proposal of
-    /// jobs is decided.
+    /// Keys with large values whose recovery is put off, so as not to send too many bytes to the other owners at once.
+    /// They move to `ready` when the next proposal of clients' writes or reads is decided.
     pub deferred: Vec<CellId>,
 }
 
@@ -38,13 +38,15 @@ impl Takeovers {
         self.fetches.contains_key(&row)
     }
 
-    /// The keys whose recovery waits here, and not for the owners' votes.
+    /// The keys whose recovery is in this struct's lists: being fetched, ready or deferred. Keys whose recovery waits
+    /// for the owners' votes are not among them.
     pub fn cells(&self) -> impl Iterator<Item = CellId> {
         let fetching = self.fetches.values().map(|fetch| &fetch.cell);
         fetching.chain(&self.ready).chain(&self.deferred).copied()
     }
 
-    /// Takes the owners' reports on a key that is being taken over.
+    /// Handles the owners' reports of the ballots under which they have accepted a key. If a majority has reported, the
+    /// key's recovery is ready to go on. Otherwise it ends, and the jobs that wait for the key are woken.
     pub fn on_told(&mut self, id: CellId, decision: &Decision, cells: &mut Cells) {
         match &mut cells[id].state {
             State::Loading(takeover) if decision.is_carried() => {

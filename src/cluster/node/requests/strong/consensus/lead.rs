@@ -130,7 +130,8 @@ fn is_disk_behind(shard: Shard, env: &Env) -> bool {
 impl Leads {
     /// Ends the terms that have lost their majority. New writes are then refused, and do not end as "outcome unknown".
     pub fn on_peer_lost(&mut self, env: &Env) {
-        // The lost peer may come back without the frames that it has reported.
+        // Fail the recoveries of earlier terms' multi-key proposals that have not begun yet. The lost peer may come
+        // back without the proposals that it has reported in the election.
         for Unsettled { shard, term, .. } in std::mem::take(&mut self.unsettled) {
             self.end_settling(shard, term, false, env);
         }
@@ -171,7 +172,8 @@ impl Leads {
         self.all.slot(shard).get_or_insert_with(|| Lead::new(env.base.view.place(shard)))
     }
 
-    /// The shards for a proposal, in order and each once, as [`Lead::led`] gives them.
+    /// The list of shards and ballots that a proposal for these `sectors` carries, sorted and without repeats. Each
+    /// shard gets a new ballot if `takes_next` is set: see [`Lead::led`].
     pub fn all_led(
         &mut self,
         keyspace: KeyspaceId,
@@ -348,7 +350,8 @@ impl Lead {
     fn on(&mut self, decision: &Decision, rounds: &mut Rounds, env: &mut Env) {
         match decision.proposer {
             Proposer::Flight { .. } if env.is_planted(Mutant::KeepTermInDoubt) => {}
-            // An owner with a later promise would refuse everything in this term, and fall behind.
+            // Resign if the proposal has failed, and also if an owner has promised a later term. That owner would
+            // refuse every proposal of this term, and its copy would fall behind.
             _ if decision.has_failed_in(self.place.sector) || self.rival > self.ballot.term() => {
                 self.resign(env);
             }

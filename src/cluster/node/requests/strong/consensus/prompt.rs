@@ -1,8 +1,8 @@
 //! Which owners need a write at once, and which may get it with the next ones (`docs/design/strong.md`).
 //!
-//! A small write costs an owner little but its wakeup. So while rounds follow each other closely, only the owners that
-//! have carried the last one are woken for each. The messages to the others wait a moment in their links. That changes
-//! no message and no order, and the protocol allows any delay.
+//! For a small write, an owner's main cost is waking up to read the message. So while rounds follow each other closely,
+//! a round is sent at once only to the owners whose votes decided the last one. The messages to the other owners wait a
+//! moment in the send buffers. That changes neither the messages nor their order, and Paxos allows any delay.
 
 use crate::limits::{PROMPT_KEPT_US, PROMPT_ROUND_US_MAX};
 use gtstore_protocol::quorum::{Majority, Owners};

@@ -50,9 +50,10 @@ pub struct Rounds {
 struct Class {
     keyspace: KeyspaceId,
     epoch: Epoch,
-    /// The number that the table of `epoch` gives to the set of owners.
+    /// Identifies the shard's set of owners. Under the table of `epoch`, shards with the same owners have the same
+    /// number.
     owners: u32,
-    /// Whether the proposals are confirmations.
+    /// Whether the proposals write nothing, and only ask the owners to confirm this node's term for reads.
     confirms: bool,
 }
 

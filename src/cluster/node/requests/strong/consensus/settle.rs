@@ -55,9 +55,10 @@ enum Stage {
     Gathering,
     /// The owners are asked for the ballots of these keys: those of all frames, in order.
     Telling(Vec<KeyBallots>),
-    /// Chosen frames are being stored. The frames here are still open, and are proposed next.
+    /// The frames that are known to be chosen are being stored. This list has the other frames, which may have been
+    /// chosen, and which the next stage proposes again.
     Learning(Vec<Frame>),
-    /// The open frames are being proposed again. Here they are, under their new ballots.
+    /// The frames that may have been chosen are being proposed again. This list has them, under their new ballots.
     Holding(Vec<Frame>),
     Merging,
 }
@@ -251,7 +252,8 @@ impl Settlement {
             let (row, now) = (env.base.pending.begin(Owner::Strong), env.now());
             let patience_ms = FETCH_MS.max(2 * env.traffic.latencies.rounds.ms(now)) << timeouts;
             if timeouts > 0 {
-                // The owner's other replies wait behind a large frame.
+                // The last request timed out, so the frame may be large, and the owner's other replies would queue
+                // behind it. Do not take the owner's silence for a failure while this request waits.
                 env.peers.excuse(owner, now.after_ms(patience_ms));
             }
             env.base.send(

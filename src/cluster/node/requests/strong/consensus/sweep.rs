@@ -36,7 +36,8 @@ pub struct Sweep {
     next_in_line: Option<Shard>,
     /// The number of unremoved dead keys in the shards that this pass has visited so far.
     backlog: u64,
-    /// Keyspaces that are skipped until the given time, unless this node votes in them.
+    /// Idle keyspaces, each with the time until which the sweep skips it. If this node votes on a proposal in such a
+    /// keyspace, the next pass visits it again.
     resting: BTreeMap<KeyspaceId, Instant>,
     /// The table's epoch when the pass began.
     epoch: Epoch,

@@ -151,7 +151,8 @@ impl<'a> Attempt<'a> {
         self.get_until(keys, usize::MAX, env)
     }
 
-    /// Like [`get_all`](Self::get_all), but stops behind the key with which the job has read `bytes`.
+    /// Like [`get_all`](Self::get_all), but stops as soon as the job has read at least `bytes` bytes of registers. The
+    /// result may then have fewer entries than `keys`.
     pub fn get_until<'k>(
         &mut self,
         mut keys: impl ExactSizeIterator<Item = Asked<'k>>,

@@ -59,7 +59,8 @@ pub struct Call {
     pub bytes: usize,
     /// The decoded Redis commands, if the request is a batch of them, which is sent to a reserved key.
     pub batch: Option<Box<Batch>>,
-    /// Whether the batch has been found to need a long step.
+    /// Whether the batch of Redis commands has exceeded the usual limits on size or work. It then runs as a long step,
+    /// which has higher limits and more time.
     pub is_long: bool,
     /// Whether the call restores a page of a collection.
     pub is_for_page: bool,
@@ -173,7 +174,8 @@ impl Call {
         self.operation.as_ref().is_none_or(|operation| operation.command.is_read())
     }
 
-    /// Has the batch run as a long step from now on, and gives it the time for that.
+    /// Marks the batch of Redis commands as a long step, which has higher limits on size and work, and extends its
+    /// deadline accordingly.
     pub fn lengthen(&mut self) {
         self.is_long = true;
         self.last_start = self.last_start.after_ms(LONG_STEP_MS / 2);
@@ -304,7 +306,8 @@ impl Call {
         if self.may_be_applied || self.outcome.is_some() { self.checked.deadline } else { self.last_start }
     }
 
-    /// Whether the call is a write that has used half of its time. Another node could still serve its client.
+    /// Whether the call is a write that has used half of its time limit. A leader that reaches no majority refuses the
+    /// write then, so that the client still has time to try another node.
     pub fn is_half_spent(&self, now: Instant) -> bool {
         !self.is_read() && self.checked.is_half_spent(self.started, now)
     }

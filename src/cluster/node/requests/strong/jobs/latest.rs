@@ -24,7 +24,8 @@ pub struct Reads {
     pub is_disk_failing: bool,
     /// The bytes of the registers that the present attempt has asked for, except short ones from the cache.
     pub bytes: usize,
-    /// How many of those bytes the attempt gets. [Pacing](super::pacing) sets this, and gives the job its `share`.
+    /// The cap on `bytes` in the present attempt. [Pacing](super::pacing) sets it, and also gives the job its `share`
+    /// of the memory pool.
     pub bytes_max: usize,
     pub share: Option<Share>,
 }
@@ -133,7 +134,9 @@ impl Reader<'_> {
         {
             return Register::unseal(arena.of(bytes), stamp, sibling.expiry).map_err(|_| Miss::Unreadable);
         }
-        // A page on the disk counts toward no limit of its command yet, and may be a large element.
+        // Begin no further disk read if the job has asked for too many bytes or registers already. This needs a check
+        // here, because a collection's page counts toward its command's limits only once it is in memory, and one page
+        // may hold a large element.
         let is_over = !reads.wanted.is_empty() && reads.bytes + length > rules.step.bytes(JOB_READ_BYTES_MAX);
         if is_over || reads.wanted.len() >= reads.loaded.len().clamp(JOB_LOADS_MAX, JOB_LOADS_LATER_MAX) {
             return Err(Miss::OnDisk);

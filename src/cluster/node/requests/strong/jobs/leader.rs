@@ -85,8 +85,8 @@ impl Leader {
         }
     }
 
-    /// For a read whose forwarder adds the second vote: checks by this node's vote alone that it still leads these
-    /// sectors. Returns them with their ballots if so.
+    /// Checks, by this node's vote alone, that it still leads these sectors, and returns them with their ballots if so.
+    /// This is enough for a read that another owner has forwarded, if that owner's vote completes the majority.
     pub fn confirm_alone(
         &mut self,
         keyspace: KeyspaceId,

@@ -51,7 +51,8 @@ impl Leader {
         rules: &Rules,
         env: &mut Env,
     ) -> RunResult {
-        // A mirror is still filling these pages. They stay suspected, so a later walk finds them if it gives up.
+        // Do not delete pages that a mirror is still filling. They stay suspected orphans, so a later scan finds them
+        // again if the mirror abandons them.
         if self.mirror_drafts.has(suspects.shard, &suspects.owner, suspects.id, env.now())
             && !env.is_planted(Mutant::SweepDrafts)
         {

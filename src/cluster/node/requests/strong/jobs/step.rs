@@ -198,8 +198,9 @@ impl LockWait {
         if is_same && is_covered { self.holder } else { Holder::Unknown }
     }
 
-    /// The next inquiry, if one is due. `arrivals` is the number of the latest job. Clocks only decide when to abort a
-    /// run, which is safe at any time.
+    /// Returns the next inquiry whether the lock's transaction is decided, if one is due. `arrivals` is the arrival
+    /// number of the latest job. If the lock is old or its coordinator is gone, the inquiry also aborts the
+    /// transaction's attempt. A wrong clock does no harm here, because an undecided attempt may be aborted at any time.
     pub fn inquire(
         &mut self,
         key: Address,

@@ -129,8 +129,9 @@ impl Line {
         }
     }
 
-    /// Drops the waiters whose lease is over, and passes over the nodes whose turns have lapsed. Returns whether others
-    /// may have moved up.
+    /// Drops the blocked commands whose lease has expired. If a command was woken and has not popped in time, all
+    /// commands of its node are skipped from now on. Returns whether either has happened, so that later commands may
+    /// have moved up in the queue.
     pub fn expire(&mut self, now: Instant) -> bool {
         let before = (self.waiters.len(), self.silent.len());
         for (Place { id, .. }, _) in self.waiters.extract_if(.., |_, waiter| waiter.expires <= now) {

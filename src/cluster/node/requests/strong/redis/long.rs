@@ -30,7 +30,8 @@ impl LongSteps {
                 self.announced = None;
                 return Ok(());
             }
-            // A job that has not come back soon may have ended.
+            // A long step has been announced recently, so wait. An older announcement is replaced, because its job may
+            // have ended without running.
             Some((_, at)) if now < at.after_ms(LONG_STEP_TURN_MS) => {}
             Some(_) | None => {
                 self.announced = Some((job, now));

@@ -31,7 +31,7 @@ pub struct MirrorJournal {
 #[derive(Debug, Default)]
 struct Followed {
     term: Term,
-    /// All changes after this number are known.
+    /// The journal is complete only for changes with a higher number than this. Earlier ones may be missing.
     floor: u64,
     /// The number of the mirror's latest read of the collection.
     read: u64,

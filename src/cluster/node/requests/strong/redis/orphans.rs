@@ -40,7 +40,7 @@ pub struct Orphans {
     walk_at: Instant,
 }
 
-/// Pages of one collection that may have ended.
+/// Pages that are suspected to be orphans, because their collection may have been deleted or replaced.
 #[derive(Debug)]
 pub struct Suspects {
     pub shard: Shard,
