@@ -64,7 +64,8 @@ impl<T> Question<T> {
         let value = match outcome.map_err(|error| error.to_string())? {
             Answer::Told(ClientReply::Error(text)) => return Err(text),
             Answer::Told(reply) => (self.extract)(reply),
-            // The gateway's calls to its own server decode a reply about access as if it were a read's, so undo that.
+            // An `AccessReply` travels as a `DataResult::Found`, like the result of a read. The gateway's calls to its
+            // own server turn that into `Answer::Found`, so rebuild the message that `extract` expects.
             Answer::Found { values, context, by } => (self.extract)(ClientReply::Data(DataReply {
                 by,
                 result: DataResult::Found { values, context },

@@ -1,10 +1,12 @@
-//! The main loop of a mirror. A *turn* lasts while the mirror holds the lock. In each turn it follows a watch of the
-//! source and a watch of the copy.
+//! The main loop of a mirror, which copies a keyspace from a source cluster to a target cluster. A *turn* lasts while
+//! the mirror holds the lock that keeps other mirrors from writing the same copy. In each turn it follows a watch of
+//! the source and a watch of the copy. Its progress record, a key at the target, stores the position of the source's
+//! watch, and the time up to which the copy is complete.
 //!
 //! ```text
-//! open --> watch from the record's position --> copy each batch --> note its position and its time --> save
-//!   ^            '--a reset--> copy all keys --> delete those that the source lacks --^
-//!   '---- the lock is another's, or the record or a keyspace has changed
+//! take the lock --> watch the source from the saved position --> copy each batch --> update and save the record
+//!   ^                 '--the watch is reset--> copy all keys --> delete those that the source lacks --^
+//!   '---- start over if another mirror holds the lock, or if the record or a keyspace has changed
 //! ```
 
 use crate::clusters::{Heard, Notice, Side, Watching, call, rest};

@@ -20,7 +20,7 @@ pub struct DiskWaits {
     reads: BTreeMap<ReadId, RowId>,
 }
 
-/// One wait for some values.
+/// A step of a request or a background task that is suspended until the values that it needs are read from disk.
 #[derive(Debug)]
 pub struct DiskWait {
     /// Receives the outcome.

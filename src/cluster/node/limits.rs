@@ -412,7 +412,8 @@ pub(crate) const STRONG_SWEEP_PASS_MS: u64 = 1000;
 /// Longest time that the background sweep over strong shards pauses for requests that wait for several shards at once,
 /// in milliseconds.
 pub(crate) const STRONG_SWEEP_YIELD_MS: u64 = 250;
-/// Most shards that one step of the sweep over strong shards tends. A shard that needs nothing counts as one key.
+/// Most shards with work left that one step of the sweep over strong shards visits, and most shards whose keys are
+/// being walked at a time. An idle shard does not count here, but as one key toward `STRONG_SWEEP_KEYS`.
 pub(crate) const STRONG_SWEEP_SHARDS: usize = 128;
 /// Keys walked in one step of the sweep over strong shards: about a quarter of a millisecond.
 pub(crate) const STRONG_SWEEP_KEYS: usize = 2000;

@@ -277,7 +277,8 @@ impl Peers {
         };
         match lane {
             Lane::Foreground => {
-                // A new link is used only after the introductions.
+                // Even a link that has just connected counts as down until `open` accepts the peer's introduction, the
+                // message in which the peer names its incarnation.
                 (peer.foreground_up, peer.is_unmet, peer.life) = (false, up, None);
                 peer.passed_over = None;
                 if !up {

@@ -201,7 +201,7 @@ impl Entries {
         self.len() * SORTED_ENTRY
     }
 
-    /// The steps that it takes to insert or remove this many entries.
+    /// The work of inserting or removing `count` entries, in steps of about a nanosecond: at most one pass over all.
     pub(super) fn steps_to_change(&self, count: usize) -> usize {
         self.len() * SCANNED_ENTRY * count.min(FEW) / FEW
     }

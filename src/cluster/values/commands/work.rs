@@ -1,6 +1,7 @@
 //! Counts the work of commands that run together. The event loop serves nothing else meanwhile, so the work is capped.
 //!
-//! Work is counted in steps of about a nanosecond, and is never measured, so that every node gets the same count.
+//! Work is counted in steps of about a nanosecond, estimated from entries and bytes, so that every node gets the same
+//! count. Scripts are the exception: a script is charged its measured CPU time, up to a cap, if that exceeds its count.
 
 use crate::limits::{EARNED_PER_STEP, EARNED_STEPS_MIN, REDIS_STEPS_MAX};
 use crate::reply::Reply;

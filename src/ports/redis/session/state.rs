@@ -95,7 +95,8 @@ pub(super) struct Session {
     /// The session's CLIENT ID.
     pub(super) id: u64,
     pub(super) peer: SocketAddr,
-    /// Whether the session runs the commands of an HTTP request. Without a login, its peer is then unknown.
+    /// Whether the session has no socket and runs the commands of an HTTP request. Its `peer` is then taken from
+    /// `caller`, or is the placeholder `0.0.0.0:0` if there is no caller.
     pub(super) is_visit: bool,
     /// Whether the client has connected to the port that is only a sentinel.
     pub(super) is_sentinel: bool,
