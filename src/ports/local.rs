@@ -76,7 +76,7 @@ impl Client {
             // timestamp.
             let floor = context.as_ref().filter(|context| context.version().is_none());
             let stamp = match attempts.is_strong {
-                true => attempts.corrected.unwrap_or(Stamp::at(time)),
+                true => attempts.corrected.take().unwrap_or(Stamp::at(time)),
                 false => self.clock.stamp(time, floor.map_or(Stamp(0), |context| context.stamp)),
             };
             (self.name(slot), stamp)
@@ -231,6 +231,19 @@ mod tests {
         assert_eq!(failure(Rejection::Overloaded, 0), (4, Rejection::Overloaded));
         assert_eq!(failure(Rejection::Overloaded, 6000), (10, Rejection::Overloaded));
         assert_eq!(failure(Rejection::Overloaded, 600_000), (14, Rejection::Overloaded));
+    }
+
+    #[test]
+    fn a_write_gets_a_new_stamp_after_a_long_step_although_its_first_was_corrected() {
+        let (mut client, start) = (Client::new(ClientId(1)), Instant::default());
+        let mut attempts = Attempts { started: Some(start), is_strong: true, ..Attempts::default() };
+        let mut stamp_at = |attempts: &mut Attempts, ms| {
+            client.write(attempts, 0, WallMs(ms), Content::Tombstone, None, None).stamp.wall().0
+        };
+        attempts.refuse(Rejection::WrongClock, Some(Stamp::at(WallMs(500))), true);
+        assert_eq!([stamp_at(&mut attempts, 1), stamp_at(&mut attempts, 2)], [500, 500]);
+        attempts.outlast_long_step(start.after_ms(9000));
+        assert_eq!(stamp_at(&mut attempts, 9500), 9500);
     }
 
     #[test]
