@@ -39,11 +39,11 @@ start_store() {
   start_manager manager --http off --sectors "$sectors"
   for node in node-{1,2,3}; do start_node "$node"; done
   await_nodes 3
-  port=$(sed -n 's/.*Redis protocol at .*://p' "$dir/node-1.out")
+  port=$(redis_port node-1)
   # A sector holds its first election at its first command.
   seq $((20 * sectors)) | sed 's/.*/SET warm:& x/' | redis-cli -p "$port" --pipe >/dev/null
   leader=$(redis_leader "$port" warm:1)
-  port=$(sed -n 's/.*Redis protocol at .*://p' "$dir"/node-?.out | grep -vx "$leader" | sed -n 1p)
+  [ "$port" != "$leader" ] || port=$(redis_port node-2)
 }
 
 # The elections of all nodes so far. Redis has none.

@@ -212,6 +212,9 @@ start_redis() {
 }
 has_replicas() { [ "$(redis-cli -p "$primary" info replication | grep -c state=online)" = 2 ]; }
 
+# redis_port NAME: the Redis port of the node that start_node has started under this name.
+redis_port() { sed -n 's/.*Redis protocol at .*://p' "$dir/$1.out"; }
+
 # redis_leader PORT KEY: the Redis port of the node that leads a key of database 0, as the node at PORT knows it.
 redis_leader() {
   redis-cli -p "$1" cluster nodes | awk -v slot="$(redis-cli -p "$1" cluster keyslot "$2")" '{

@@ -45,14 +45,13 @@ start_store() {
   start_manager manager --http off --sectors "$sectors"
   for node in 1 2 3; do start_node "node-$node" --http off; done
   await_nodes 3
-  await redis-cli -e -p "$(port_of 1)" set ready yes
-  leading=$(redis_leader "$(port_of 1)" "${queue_key[$library]}")
+  await redis-cli -e -p "$(redis_port node-1)" set ready yes
+  leading=$(redis_leader "$(redis_port node-1)" "${queue_key[$library]}")
   for node in 1 2 3; do
-    if [ "$(port_of $node)" = "$leading" ]; then leader=${started[node]}; else port=$(port_of $node); fi
+    if [ "$(redis_port node-$node)" = "$leading" ]; then leader=${started[node]}; else port=$(redis_port node-$node); fi
   done
   if $to_leader && [ "$mode" = calm ]; then port=$leading; fi
 }
-port_of() { sed -n 's/.*Redis protocol at .*://p' "$dir/node-$1.out"; }
 
 # nodes_where CONDITION: the ids of the nodes for which a Python expression about `node` holds. Fails without one.
 nodes_where() {
