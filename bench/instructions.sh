@@ -3,20 +3,21 @@
 # hardly depends on other work on the machine. Needs valgrind and python3.
 #
 #   bench/instructions.sh [--ops 60000] [--keys 3000] [--pipeline 16] [--nodes 3] [--strong | --redis]
-#                         [--profiles DIR]
+#                         [--tests set,get,zadd,job] [--profiles DIR]
 #
-# The keyspace has `os` durability, a copy on each node, and values of 100 bytes. --redis counts SET and GET at the
-# database's leader instead, and needs redis-benchmark. --profiles keeps the files for callgrind_annotate, which wants
-# the programs of `cargo build --profile profiling` in GTSTORE_BIN.
+# The keyspace has `os` durability, a copy on each node, and values of 100 bytes. --redis counts the --tests at the
+# database's leader instead, and needs redis-benchmark. ZADD changes one sorted set of up to 5,000 members, and a job is
+# LPUSH, LMOVE and LPOP of 200 bytes. Those two have 48 connections, and get a fifth of the operations. --profiles keeps
+# the files for callgrind_annotate, which wants the programs of `cargo build --profile profiling` in GTSTORE_BIN.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-ops=60000 keys=3000 pipeline=16 nodes=3 kind=() is_redis=false profiles=$dir
+ops=60000 keys=3000 pipeline=16 nodes=3 kind=() is_redis=false tests=set,get,zadd,job profiles=$dir
 parse_options --ops --keys --pipeline --nodes --strong:'kind=(--strong)' --redis:is_redis=true \
-  --profiles='a directory' -- "$@"
-[ -d "$profiles" ] || usage
+  --tests=names --profiles='a directory' -- "$@"
+[[ -d $profiles && $tests, =~ ^((set|get|zadd|job),)+$ ]] || usage
 
 start_manager manager --http off --sectors 64 --rep "$nodes"
 servers_with=(valgrind -q --tool=callgrind "--callgrind-out-file=$dir/counts-%p")
@@ -29,13 +30,16 @@ load() {
     >"$dir/load" 2>&1 || { tail "$dir/load" >&2; return 1; }
 }
 
-# redis_load COMMAND OPERATIONS
+# redis_load COMMAND OPERATIONS [OPTION...]
 redis_load() {
-  redis-benchmark -p "$leader" -t "$1" -n "$2" -r "$keys" -d 100 -c 24 -P "$pipeline" -q \
+  redis-benchmark -p "$leader" -t "$1" -n "$2" -r "$keys" -d 100 -c 24 -P "$pipeline" -q "${@:3}" \
     >"$dir/load" 2>&1 || { tail "$dir/load" >&2; return 1; }
 }
 
-# count NAME COMMAND...: prints the instructions for each of the command's operations.
+zadd_load() { redis_load zadd "$1" -r 5000 -c 48; }
+job_load() { python3 bench/jobs.py "$leader" 48 "$1" "$pipeline"; }
+
+# count NAME COMMAND...: prints the instructions for each of the command's $ops operations.
 count() {
   for pid in "${pids[@]}"; do vgdb --pid="$pid" zero >/dev/null 2>&1; done
   "${@:2}"
@@ -53,11 +57,25 @@ if $is_redis; then
   port=$(sed -n 's/.*Redis protocol at .*://p' "$dir/node-1.out")
   await redis-cli -e -p "$port" set ready yes
   leader=$(redis_leader "$port" ready)
-  redis_load set,get "$keys" 2>/dev/null || true
-  # The keys are drawn at random, so this leaves about 2 % of them out.
-  redis_load set $((4 * keys))
-  count SET redis_load set "$ops"
-  count GET redis_load get "$ops"
+  if [[ $tests =~ set|get ]]; then
+    redis_load set,get "$keys" 2>/dev/null || true
+    # The keys are drawn at random, so this leaves about 2 % of them out.
+    redis_load set $((4 * keys))
+  fi
+  fifth=$(((ops + 4) / 5))
+  for test in ${tests//,/ }; do
+    case $test in
+      set | get) count "${test^^}" redis_load "$test" "$ops" ;;
+      zadd)
+        zadd_load "$fifth" 2>/dev/null || true
+        ops=$fifth count ZADD zadd_load "$fifth"
+        ;;
+      job)
+        job_load "$keys" 2>/dev/null || true
+        ops=$fifth count job job_load "$fifth"
+        ;;
+    esac
+  done
 else
   "$bin/gtstore" keyspace create bench --durability os "${kind[@]}" >/dev/null
   load --fill --ratio 0.5 --ops "$keys" 2>/dev/null || true
