@@ -183,6 +183,10 @@ fn check(key: &[u8], version: u64, outcome: Outcome) -> Result<(), Error> {
             );
             Err(Error::Refused(about(key, &why)))
         }
+        Ok(Status::WrongKind) => Err(Error::Refused(about(
+            key,
+            &"the cluster does not know its kind of value yet; see `gtstore cluster upgrade`",
+        ))),
         Ok(status) => Err(Error::Refused(about(key, &status))),
         Err(error) => Err(failure(key, &error)),
     }

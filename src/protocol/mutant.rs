@@ -577,6 +577,8 @@ mutants! {
     /// The trial execution of a transaction, before its commit, keeps its changes to the B-tree pages of a Redis
     /// collection.
     KeepTrialPages,
+    /// A GET in a pipeline answers with the head of a string that is stored in pages.
+    GetStringHead,
     /// The background scan deletes B-tree pages of a Redis collection that look orphaned, without checking the
     /// collection's key.
     TrustOrphans,

@@ -17,6 +17,7 @@ use gtstore_values::batch::Paging;
 use gtstore_values::limits::PAGE_BYTES;
 use gtstore_values::pages::{Page, PageCache, Pages};
 use gtstore_values::register::{ClusterTime, Holder, LeaderClock, Register, Rules};
+use gtstore_values::step::StepLimits;
 use std::cell::{Cell, RefCell};
 use twox_hash::XxHash3_64;
 
@@ -110,7 +111,7 @@ impl Source<'_> {
             value_bytes_max: self.cut.table.profile.value_bytes_max(),
             redis_bytes_max: 0,
             is_full: false,
-            step: Default::default(),
+            step: StepLimits::short(self.cut.table.level),
             has_reply_registers: false,
             planted: Planted::NONE,
         };

@@ -456,7 +456,7 @@ fn position_of(sector: SectorId, key: &[u8]) -> (SectorId, u32, &[u8]) {
 /// nothing, because it may never be chosen.
 fn held_entry(Entry { sector, ballot, key, envelope }: Entry<'_>) -> Option<DumpEntry> {
     let Envelope { stamp, bytes, .. } = envelope.filter(|envelope| !envelope.is_tombstone())?;
-    let length = Envelope::value_bytes(stamp, bytes.len() as u32);
+    let length = Envelope::listed_bytes(stamp, bytes.len() as u32);
     Some(DumpEntry {
         sector,
         key: Key::copy_from_slice(key),
@@ -473,7 +473,7 @@ fn dump_entry((keyspace, sector): Shard, key: Key, outline: &Outline, wall: Wall
         let length = match sibling.content.kind {
             // An expired value is shown as deleted.
             Kind::Value(_) if sibling.has_expired(wall) => None,
-            Kind::Value(bytes) if keyspace.is_strong() => Some(Envelope::value_bytes(sibling.stamp, bytes)),
+            Kind::Value(bytes) if keyspace.is_strong() => Some(Envelope::listed_bytes(sibling.stamp, bytes)),
             Kind::Value(bytes) => Some(bytes),
             Kind::Tombstone | Kind::Emptied => None,
         };

@@ -40,6 +40,18 @@ pub const PAGE_BYTES: usize = 1024;
 pub(crate) const PAGES_READ_BYTES_MAX: usize = 16 << 20;
 /// Most bytes of collection pages that a short step writes, beside one large element.
 pub(crate) const PAGES_WRITTEN_BYTES_MAX: usize = 6 << 20;
+/// A string's pages are this many times as large as a collection's. They are never searched, and a get reads them all.
+pub(crate) const STRING_PAGE_FACTOR: usize = 4;
+/// The smallest page of a string in bytes, which bounds the number of pages that a forged head can have.
+pub(crate) const STRING_PAGE_BYTES_MIN: usize = 64;
+/// A string of up to this many pages stays flat, since a page and a head would save little.
+pub(crate) const FLAT_STRING_PAGES_MAX: usize = 4;
+/// Most bytes of changed pages that a short step has after a leader has turned a flat string into pages. That is room
+/// for the longest string under a key of usual length.
+pub(crate) const CONVERTED_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (1 << 20);
+/// A string that one step has written more often than this is flat for the rest of the step. Each change of a page
+/// copies it and keeps the old one for an undo, while a flat string is changed in place.
+pub(crate) const PAGED_STRING_WRITES_MAX: u32 = 2048;
 /// A removal from a large collection rebuilds it from the remaining entries if it removes more bytes than the first
 /// number, and leaves at most the second.
 pub(crate) const REBUILT_BYTES: (usize, usize) = (64 << 10, 1 << 20);

@@ -18,11 +18,14 @@ pub struct StepLimits {
     long_bytes: usize,
     /// The largest B-tree page of a collection, in bytes. It also limits the size of one element.
     page_bytes_max: usize,
+    /// Whether all servers know strings that are stored in pages.
+    has_paged_strings: bool,
 }
 
 impl StepLimits {
     /// The limits of a short step at the newest level.
-    pub const SHORT: Self = Self { long_bytes: 0, page_bytes_max: LARGE_COMMAND_BYTES_MAX };
+    pub const SHORT: Self =
+        Self { long_bytes: 0, page_bytes_max: LARGE_COMMAND_BYTES_MAX, has_paged_strings: true };
 
     /// The limits of a short step in a cluster at this level. Older servers could not read a page of over 1 MiB.
     #[must_use]
@@ -30,7 +33,7 @@ impl StepLimits {
         if level >= Level::ELEVEN {
             Self::SHORT
         } else {
-            Self { page_bytes_max: CARRIED_BYTES_MAX, ..Self::SHORT }
+            Self { page_bytes_max: CARRIED_BYTES_MAX, has_paged_strings: false, ..Self::SHORT }
         }
     }
 
@@ -58,6 +61,10 @@ impl StepLimits {
 
     pub(crate) fn page_bytes_max(self) -> usize {
         self.page_bytes_max
+    }
+
+    pub(crate) fn has_paged_strings(self) -> bool {
+        self.has_paged_strings
     }
 
     /// The most bytes of distinct pages that the step reads.

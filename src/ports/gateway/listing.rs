@@ -189,7 +189,9 @@ fn total_bytes(entry: &DumpEntry) -> usize {
 fn row(entry: &DumpEntry, is_strong: bool) -> Option<Row> {
     let values = entry.siblings.iter().filter_map(|sibling| Some((sibling.1, sibling.2?)));
     let (versions, (stamp, bytes)) = (values.clone().count(), values.max()?);
-    let is_exact = !is_strong || COUNTS_OF_STRINGS.contains(&(stamp.0 & Envelope::PINNED));
+    let is_exact = !is_strong
+        || COUNTS_OF_STRINGS.contains(&(stamp.0 & Envelope::PINNED))
+        || Envelope::is_measured_exactly(stamp);
     let mut row = row_of(&entry.key);
     row.append(&mut object([
         ("sector", entry.sector.0.into()),

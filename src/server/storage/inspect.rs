@@ -1,13 +1,14 @@
 //! `--check` and `--dump`: offline inspection of a data directory.
 
 use super::NAME;
+use super::inspect_strings::{Head, assemble};
 use crate::console::say;
 use crate::files::Files;
 use gtstore_engine::inspect::{Report, check, dump, values};
 use gtstore_engine::{FileName, Location, MergeRecord, Record, Recovered, Storage};
 use gtstore_node::identity::Identity;
 use gtstore_node::{fence_fault, lives_fault};
-use gtstore_protocol::text::{human_bytes, json_bytes, write_json_line};
+use gtstore_protocol::text::{human_bytes, json_bytes, quoted, write_json_line};
 use gtstore_protocol::types::{Dot, KeyspaceId, SectorId};
 use gtstore_protocol::version::{Content, Sibling};
 use gtstore_protocol::wire::decode_table;
@@ -201,11 +202,15 @@ fn print_values(mut files: Files, name: &str) -> Result<bool, String> {
         return Err(format!("there is no keyspace {name:?} here: there are {}", names.join(", ")));
     };
     let mut out = BufWriter::new(io::stdout().lock());
-    let (mut written, mut collections) = (Ok(()), 0);
+    let (mut written, mut collections, mut heads) = (Ok(()), 0, Vec::new());
     let found = values(&mut files, (id, keyspace.settings.conflict), &mut |key, sibling| {
         let (value, expiry) = match &sibling.content {
             _ if id.is_strong() => match Register::open(sibling) {
                 Ok(_) if is_reserved(key) => (None, None),
+                Ok(register) if register.kind == Kind::PagedString => {
+                    heads.push(Head::of(key, &register));
+                    (None, None)
+                }
                 Ok(register) if register.kind != Kind::String => {
                     collections += 1;
                     (None, None)
@@ -220,6 +225,15 @@ fn print_values(mut files: Files, name: &str) -> Result<bool, String> {
         }
     })
     .map_err(|error| error.to_string())?;
+    let mut has_all_pages = true;
+    assemble(&mut files, (id, keyspace.settings.conflict), &heads, &mut |key, value, expiry| match value {
+        Some(value) if written.is_ok() => written = write_json_line(&mut out, key, &value, expiry),
+        Some(_) => {}
+        None => {
+            has_all_pages = false;
+            say(format_args!("{NAME}: lost: this log lacks parts of the string {}", quoted(key)));
+        }
+    })?;
     finish(written.and_then(|()| out.flush()))?;
     if id.is_strong() {
         say(format_args!(
@@ -232,7 +246,7 @@ fn print_values(mut files: Files, name: &str) -> Result<bool, String> {
             "{NAME}: left out {collections} Redis collections; only `gtstore export` reads those"
         ));
     }
-    Ok(is_whole(&found))
+    Ok(is_whole(&found) && has_all_pages)
 }
 
 /// Prints any damage. Returns true if there is none.

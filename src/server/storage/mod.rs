@@ -8,6 +8,7 @@ mod budget;
 mod disk;
 mod first;
 mod inspect;
+mod inspect_strings;
 mod links;
 mod managers;
 mod probes;

@@ -154,7 +154,7 @@ enums! {
         5 => Fetch { ticket, claim_ms, pages: PageKeys },
         6 => Commit { ticket, change, pages: PageCopies },
     }
-    Kind, "kind" { 0 => String, 1 => Hash, 2 => List, 3 => Set, 4 => SortedSet, 5 => Stream }
+    Kind, "kind" { 0 => String, 1 => Hash, 2 => List, 3 => Set, 4 => SortedSet, 5 => Stream, 6 => PagedString }
 }
 
 impl Head {
@@ -314,7 +314,7 @@ pub fn run(
             ran
         }
         Order::Look => {
-            let shown = |stored| Stored { bytes: Bytes::new(), ..stored };
+            let shown = |stored: Stored| Stored { kind: stored.kind.shown(), bytes: Bytes::new(), ..stored };
             let mut out = Writer::default();
             Seen { mark: held.mark(setting.now), stored: held.stored.map(shown) }.write(&mut out);
             Ok((Replies { all: out.into_bytes(), kept: Bytes::new() }, None))
@@ -337,6 +337,11 @@ pub fn run(
         Order::Commit { .. } if head.guard.is_none() => Err(Status::Unmet),
         Order::Commit { .. } if setting.is_full => Err(Status::Full),
         Order::Commit { change, pages, .. } => {
+            if let Some((Some(Stored { kind: Kind::PagedString, bytes, .. }), paging)) =
+                change.as_ref().zip(paging)
+            {
+                paging.page_cache.make_room_for_string(Kind::PagedString.length_of(bytes));
+            }
             // Pages may change only together with the key's value.
             copies::store_pages(if setting.writes && change.is_some() { pages } else { Vec::new() }, paging)?;
             note_events(reader, paging.filter(|_| setting.writes && change.is_some()));
@@ -354,7 +359,7 @@ fn run_calls(
 ) -> Result<(Replies, Change), Status> {
     let keys = if let Order::All(keys) = *order { usize::from(keys) } else { 1 };
     // The limit may have been lowered since the value was stored.
-    let held_bytes = stored.as_ref().map_or(0, |stored| stored.bytes.len());
+    let held_bytes = stored.as_ref().map_or(0, |stored| stored.kind.length_of(&stored.bytes));
     let mut collector = Collector::new(keys, setting.value_bytes_max.max(held_bytes));
     let now = head.time.unwrap_or(setting.now);
     let (mut view, mut key) =

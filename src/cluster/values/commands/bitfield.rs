@@ -56,9 +56,11 @@ impl Field {
         self.offset / 8..(self.offset + self.bits).div_ceil(8)
     }
 
-    /// The bytes that hold the field, as one number. Bytes beyond the end of the string count as zeros.
-    fn window(self, value: &[u8]) -> i128 {
-        self.bytes().fold(0, |window, at| window << 8 | i128::from(value.get(at).copied().unwrap_or(0)))
+    /// The bytes that hold the field, as one number. `part` has those that lie within the string, and the others count
+    /// as zeros.
+    fn window(self, part: &[u8]) -> i128 {
+        (0..self.bytes().len())
+            .fold(0, |window, at| window << 8 | i128::from(part.get(at).copied().unwrap_or(0)))
     }
 
     /// The number of bits in the field's window that follow the field.
@@ -131,9 +133,28 @@ pub(crate) fn bitfield_ro(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 }
 
 fn run(view: &mut View<'_>, key: &Bytes, operations: &[(Field, Operation)]) -> Outcome {
-    let held = view.string(key)?.map_or(0, Bytes::len);
-    // As in Redis, the string grows also for a write that overflows. No later step can fail.
-    if let Some(length) = written_length(operations).filter(|&length| length > held) {
+    let (held, written) = (view.string_len(key)?.unwrap_or(0), written_length(operations));
+    if view.is_paged(key) {
+        // Ask for the pages of all fields before any fails, so that those on disk are read together.
+        let parts = Vec::from_iter(operations.iter().map(|(field, _)| view.string_part(key, field.bytes())));
+        parts.into_iter().try_for_each(|part| part.map(drop))?;
+    }
+    // Once a flat string has its length, no later step can fail. A change of a page can.
+    let may_fail = written.is_some_and(|length| view.may_patch_pages(key, length.max(held)));
+    let before = may_fail.then(|| view.checkpoint(key));
+    apply_all(view, key, operations, written.filter(|&length| length > held))
+        .inspect_err(|_| before.into_iter().for_each(|before| view.roll_back(key, before)))
+}
+
+/// Extends the string to `grown` bytes, and applies the operations.
+fn apply_all(
+    view: &mut View<'_>,
+    key: &Bytes,
+    operations: &[(Field, Operation)],
+    grown: Option<usize>,
+) -> Outcome {
+    // As in Redis, the string grows also for a write that overflows.
+    if let Some(length) = grown {
         view.patch_string(key, length, &[])?;
     }
     let replies = operations.iter().map(|&(field, operation)| apply(view, key, field, operation));
@@ -141,7 +162,7 @@ fn run(view: &mut View<'_>, key: &Bytes, operations: &[(Field, Operation)]) -> O
 }
 
 fn apply(view: &mut View<'_>, key: &Bytes, field: Field, operation: Operation) -> Outcome {
-    let window = field.window(view.string(key)?.map_or(&[], |value| value));
+    let window = field.window(&view.string_part(key, field.bytes())?);
     let old = field.wrap(window >> field.shift());
     let new = match operation {
         Operation::Get => Some(old),

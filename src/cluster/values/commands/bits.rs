@@ -1,5 +1,6 @@
 //! Commands on the bits of a string. Bit 0 is the highest bit of the first byte.
 
+use super::collection::doubling;
 use super::numbers::integer;
 use super::view::{Item, View};
 use super::words::{Outcome, Span, one_of};
@@ -18,14 +19,14 @@ fn locate(word: &[u8]) -> Result<(usize, u8), Reply> {
 
 pub(crate) fn getbit(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (at, mask) = locate(&args[2])?;
-    Ok(view.string(&args[1])?.and_then(|value| value.get(at)).is_some_and(|byte| byte & mask != 0).into())
+    Ok(view.string_part(&args[1], at..at + 1)?.first().is_some_and(|byte| byte & mask != 0).into())
 }
 
 pub(crate) fn setbit(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (at, mask) = locate(&args[2])?;
     let bit = one_of(&args[3], &[("0", 0), ("1", mask)]);
     let bit = bit.map_err(|_| Reply::fixed_error("ERR bit is not an integer or out of range"))?;
-    let held = view.string(&args[1])?.and_then(|value| value.get(at)).copied();
+    let held = view.string_part(&args[1], at..at + 1)?.first().copied();
     let old = held.unwrap_or(0);
     if held.is_none() || old & mask != bit {
         view.patch_string(&args[1], at, &[old & !mask | bit])?;
@@ -38,16 +39,21 @@ fn unit_bits(word: Option<&Bytes>) -> Result<usize, Reply> {
     word.map_or(Ok(8), |word| one_of(word, &[("byte", 8), ("bit", 1)]))
 }
 
-fn bits_of(span: Span, unit_bits: usize, value: &[u8]) -> Range<usize> {
-    let units = span.of_string(value.len() * 8 / unit_bits);
+fn bits_of(span: Span, unit_bits: usize, length: usize) -> Range<usize> {
+    let units = span.of_string(length * 8 / unit_bits);
     units.start * unit_bits..units.end * unit_bits
 }
 
-/// The bytes that hold a range of bits, each with its position and the mask of its bits in the range.
-fn masked(value: &[u8], bits: Range<usize>) -> impl Iterator<Item = (usize, u8, u8)> {
-    (bits.start / 8..bits.end.div_ceil(8)).map(move |at| {
+/// The positions of the bytes that hold a range of bits.
+fn bytes_of(bits: &Range<usize>) -> Range<usize> {
+    if bits.is_empty() { 0..0 } else { bits.start / 8..bits.end.div_ceil(8) }
+}
+
+/// The bytes of a part of a string that begins at `start`, each with its position and the mask of its bits in `bits`.
+fn masked(part: &[u8], start: usize, bits: Range<usize>) -> impl Iterator<Item = (usize, u8, u8)> {
+    part.iter().zip(start..).map(move |(&byte, at)| {
         let (before, after) = (bits.start.saturating_sub(at * 8), (at * 8 + 8).saturating_sub(bits.end));
-        (at, value[at], 0xff >> before & 0xff << after)
+        (at, byte, 0xff >> before & 0xff << after)
     })
 }
 
@@ -57,12 +63,12 @@ pub(crate) fn bitcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
         [first, last] | [first, last, _] => (Span::parse(first, last)?, unit_bits(args.get(4))?),
         _ => return Err(Reply::SYNTAX),
     };
-    let Some(value) = view.string(&args[1])?.filter(|_| !span.is_backwards()) else {
+    let Some(length) = view.string_len(&args[1])?.filter(|_| !span.is_backwards()) else {
         return Ok(Reply::Integer(0));
     };
-    view.work().charge(value.len());
-    let ones =
-        masked(value, bits_of(span, unit_bits, value)).map(|(_, byte, mask)| (byte & mask).count_ones());
+    let bits = bits_of(span, unit_bits, length);
+    let part = view.string_part(&args[1], bytes_of(&bits))?;
+    let ones = masked(&part, bits.start / 8, bits).map(|(_, byte, mask)| (byte & mask).count_ones());
     Ok(Reply::Integer(ones.map(i64::from).sum()))
 }
 
@@ -78,18 +84,25 @@ pub(crate) fn bitpos(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let first = args.get(3).map_or(Ok(0), |word| integer(word))?;
     let unit_bits = unit_bits(args.get(5))?;
     let last = args.get(4).map(|word| integer(word)).transpose()?;
-    let Some(value) = view.string(&args[1])? else {
+    let Some(length) = view.string_len(&args[1])? else {
         return Ok(Reply::Integer(if flip == 0 { -1 } else { 0 }));
     };
-    let bits = bits_of(Span(first, last.unwrap_or(-1)), unit_bits, value);
-    view.work().charge(value.len());
+    let bits = bits_of(Span(first, last.unwrap_or(-1)), unit_bits, length);
     // Without an end position, the string counts as followed by zero bits.
     let padding = (flip != 0 && last.is_none() && !bits.is_empty()).then_some(bits.end);
-    let found = masked(value, bits).find_map(|(at, byte, mask)| {
-        let wanted = (byte ^ flip) & mask;
-        (wanted != 0).then(|| at * 8 + wanted.leading_zeros() as usize)
-    });
-    Ok(found.or(padding).map_or(Reply::Integer(-1), Reply::count))
+    let bytes = bytes_of(&bits);
+    for steps in doubling(bytes.len()) {
+        let range = bytes.start + steps.start..bytes.start + steps.end;
+        let part = view.string_part(&args[1], range.clone())?;
+        let found = masked(&part, range.start, bits.clone()).find_map(|(at, byte, mask)| {
+            let wanted = (byte ^ flip) & mask;
+            (wanted != 0).then(|| at * 8 + wanted.leading_zeros() as usize)
+        });
+        if let Some(position) = found {
+            return Ok(Reply::count(position));
+        }
+    }
+    Ok(padding.map_or(Reply::Integer(-1), Reply::count))
 }
 
 /// The bits that are set in one byte of BITOP's sources.
@@ -129,7 +142,7 @@ pub(crate) fn bitop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     if keys.len() < sources_min {
         return Err(Reply::error(format!("ERR BITOP {name} must be called with at least two source keys.")));
     }
-    let sources = keys.iter().map(|key| Ok(view.string(key)?.map_or(&[][..], |value| value)));
+    let sources = view.strings(keys).into_iter().map(|value| value.map(Option::unwrap_or_default));
     let sources = sources.collect::<Result<Vec<_>, Reply>>()?;
     let length = sources.iter().map(|source| source.len()).max().unwrap_or(0);
     view.work().reserve(length.saturating_mul(2 * sources.len()))?;

@@ -288,7 +288,7 @@ impl<'a> View<'a> {
         self.work().charge(count * SORTED_ENTRY);
         match kind {
             Kind::List => added.into_iter().for_each(|element| entries.insert(entries.len(), element)),
-            Kind::Hash | Kind::Set | Kind::SortedSet | Kind::String | Kind::Stream => {
+            Kind::Hash | Kind::Set | Kind::SortedSet | Kind::String | Kind::PagedString | Kind::Stream => {
                 entries.insert_sorted(added);
             }
         }
@@ -296,9 +296,13 @@ impl<'a> View<'a> {
         Ok(Reply::count(count))
     }
 
-    /// The value of `source` in a form that `target` can take. Pages belong to their key, so they are copied.
+    /// The value of `source` in a form that `target` can take. Pages belong to their key, so they are copied. A
+    /// string becomes flat.
     pub(super) fn copy_for(&mut self, source: &[u8], target: &[u8]) -> Result<Option<Item>, Reply> {
         let Some(item) = self.item(source) else { return Ok(None) };
+        if item.string_head().is_some() {
+            return Ok(self.string(source)?.map(|value| Item::string(value, item.expiry_ms)));
+        }
         let Some((head, page_cache)) = item.head().zip(self.page_cache_for(target)) else {
             return self.portable(source);
         };
@@ -327,7 +331,7 @@ impl<'a> View<'a> {
         let mut entries = Entries::new();
         match item.kind {
             Kind::List => all.into_iter().for_each(|element| entries.insert(entries.len(), element)),
-            Kind::Hash | Kind::Set | Kind::SortedSet | Kind::String | Kind::Stream => {
+            Kind::Hash | Kind::Set | Kind::SortedSet | Kind::String | Kind::PagedString | Kind::Stream => {
                 entries.insert_sorted(all);
             }
         }
@@ -339,6 +343,8 @@ impl<'a> View<'a> {
     pub(super) fn delete_pages(&self, key: &[u8]) {
         if let Some(head) = self.stream_head(key) {
             let _ = self.paged_stream(key, head).map(|trees| self.change_pages(|| trees.delete()));
+        } else if let Ok(Some(string)) = self.paged_string(key) {
+            let _ = self.change_pages(|| string.delete());
         } else if let Some(Ok(Some(paged))) = self.item(key).map(|item| self.paged(key, item.kind)) {
             let _ = self.change_pages(|| paged.delete());
         }
@@ -349,6 +355,9 @@ impl<'a> View<'a> {
         let Some((kind, bytes)) = self.item(key).map(|item| (item.kind, item.bytes())) else {
             return Ok(None);
         };
+        if kind == Kind::String {
+            return self.string_len(key);
+        }
         if let Some(head) = self.stream_head(key) {
             return Ok(Some(bytes + self.paged_stream(key, head)?.bytes()));
         }

@@ -31,7 +31,7 @@ pub(crate) fn dump(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let Some(kind) = view.kind_of(key) else { return Ok(Reply::Nil) };
     let mut encoder = Encoder::new(kind);
     match kind {
-        Kind::String => encoder.add(&Part::Plain(view.string(key)?.cloned().unwrap_or_default())),
+        Kind::String | Kind::PagedString => encoder.add(&Part::Plain(view.string(key)?.unwrap_or_default())),
         Kind::List | Kind::Set => {
             view.all(key, kind)?.into_iter().for_each(|element| encoder.add(&Part::Plain(element)));
         }
@@ -163,7 +163,7 @@ fn build(view: &mut View<'_>, key: &Bytes, kind: Kind, parts: Vec<Part>) -> Resu
         }
     }
     match kind {
-        Kind::String => view.put_string(key, pairs.pop().ok_or(BAD_FORMAT)?.0, None),
+        Kind::String | Kind::PagedString => view.put_string(key, pairs.pop().ok_or(BAD_FORMAT)?.0, None),
         Kind::List => view.insert(key, 0, &Vec::from_iter(pairs.into_iter().map(|pair| pair.0)), None),
         Kind::Hash => {
             let now_ms = view.now_ms();

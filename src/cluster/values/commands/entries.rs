@@ -65,7 +65,7 @@ impl Kind {
         match self {
             Self::Hash => split_prefixed(entry).unwrap_or_default(),
             Self::SortedSet => (member(entry), entry.get(..size_of::<f64>()).unwrap_or_default()),
-            Self::Set | Self::List | Self::String | Self::Stream => (entry, &[]),
+            Self::Set | Self::List | Self::String | Self::PagedString | Self::Stream => (entry, &[]),
         }
     }
 
@@ -215,7 +215,7 @@ impl Entries {
                     .filter(|&at| at < self.len() && self.get(at).starts_with(&start))
             }
             Kind::SortedSet => self.rank(name),
-            Kind::Set | Kind::List | Kind::String | Kind::Stream => self.position(name),
+            Kind::Set | Kind::List | Kind::String | Kind::PagedString | Kind::Stream => self.position(name),
         }
     }
 

@@ -66,9 +66,10 @@ pub(crate) fn object_encoding(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     const EMBEDDED_BYTES_MAX: usize = 44;
     let Some(item) = view.item(&args[2]) else { return Ok(Reply::Nil) };
     Ok(Reply::bulk(match item.kind {
-        Kind::String if view.string(&args[2])?.is_some_and(|value| integer(value).is_ok()) => "int",
+        _ if item.string_head().is_some() => "raw",
+        Kind::String if view.flat_string(&args[2])?.is_some_and(|value| integer(value).is_ok()) => "int",
         Kind::String if item.bytes() <= EMBEDDED_BYTES_MAX => "embstr",
-        Kind::String => "raw",
+        Kind::String | Kind::PagedString => "raw",
         Kind::Stream => "stream",
         _ if item.head().is_none() && item.expiring().is_some() => "listpackex",
         _ if item.head().is_none() => "listpack",

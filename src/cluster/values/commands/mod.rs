@@ -28,6 +28,7 @@ pub(super) mod sets;
 pub(super) mod sort;
 pub(super) mod sorted;
 pub(super) mod streams;
+mod string_parts;
 pub(super) mod strings;
 mod view;
 mod words;

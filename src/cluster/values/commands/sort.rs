@@ -70,7 +70,7 @@ impl<'a> Pattern<'a> {
             view.work().reserve(key.len() + field.map_or(0, <[u8]>::len))?;
             view.reach(&key)?;
             found[at] = match (view.item(&key).map(|item| item.kind), field) {
-                (Some(Kind::String), None) => view.string(&key)?.cloned(),
+                (Some(Kind::String), None) => view.string(&key)?,
                 (Some(Kind::Hash), Some(field)) => view.find_one(&key, Kind::Hash, field)?,
                 _ => None,
             };

@@ -4,6 +4,7 @@ use super::expiry::Unit;
 use super::numbers::{add_floats, add_integers, at_least, integer};
 use super::view::{Item, View};
 use super::words::{Outcome, Span, is, one_of, wrong_arity};
+use crate::kind::Kind;
 use crate::reply::Reply;
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
@@ -133,7 +134,7 @@ impl<'a> Options<'a> {
             None => Ok(true),
             Some((Condition::Missing, _)) => Ok(view.item(key).is_none()),
             Some((Condition::Exists, _)) => Ok(view.item(key).is_some()),
-            Some((Condition::Compare(test), given)) => test.holds(view, view.string(key)?, given),
+            Some((Condition::Compare(test), given)) => test.holds(view, view.string(key)?.as_ref(), given),
         }
     }
 }
@@ -148,11 +149,15 @@ pub(crate) fn is_plain_set(args: &[Bytes]) -> bool {
 }
 
 pub(crate) fn get(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
-    Ok(view.string(&args[1])?.cloned().into())
+    Ok(view.string(&args[1])?.into())
 }
 
 pub(crate) fn mget(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
-    Ok(Reply::Array(args[1..].iter().map(|key| view.string(key).ok().flatten().cloned().into()).collect()))
+    let replies = view.strings(&args[1..]).into_iter().map(|value| match value {
+        Err(error) if error == Reply::WRONG_TYPE => Ok(Reply::Nil),
+        value => value.map(Reply::from),
+    });
+    replies.collect::<Result<_, _>>().map(Reply::Array)
 }
 
 pub(crate) fn getdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
@@ -164,7 +169,7 @@ pub(crate) fn getdel(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 pub(crate) fn getex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let is_allowed = |choice| matches!(choice, Choice::Life(Lifetime::Persist | Lifetime::End(_)));
     let (key, options) = (&args[1], Options::parse(&args[2..], is_allowed)?);
-    let Some(value) = view.string(key)?.cloned() else { return Ok(Reply::Nil) };
+    let Some(value) = view.string(key)? else { return Ok(Reply::Nil) };
     let expiry_ms = options.expiry_ms(view, args, key)?;
     if options.lifetime.is_some() && expiry_ms.or(view.expiry_ms(key)).is_some() {
         view.expire(key, expiry_ms);
@@ -245,20 +250,18 @@ fn set_all(view: &mut View<'_>, args: &[Bytes], pairs: &[Bytes], options: &Optio
 }
 
 pub(crate) fn strlen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
-    Ok(Reply::count(view.string(&args[1])?.map_or(0, Bytes::len)))
+    Ok(Reply::count(view.string_len(&args[1])?.unwrap_or(0)))
 }
 
 pub(crate) fn append(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
-    let length = view.string(&args[1])?.map_or(0, Bytes::len);
+    let length = view.string_len(&args[1])?.unwrap_or(0);
     view.patch_string(&args[1], length, &args[2]).map(Reply::count)
 }
 
 pub(crate) fn getrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let span = Span::parse(&args[2], &args[3])?;
-    let value = view.string(&args[1])?.filter(|_| !span.is_backwards());
-    // A slice would keep the whole value in memory, while the reply is charged only for its own length.
-    let part = value.map(|value| Bytes::copy_from_slice(&value[span.of_string(value.len())]));
-    Ok(Reply::Bulk(part.unwrap_or_default()))
+    let length = view.string_len(&args[1])?.filter(|_| !span.is_backwards());
+    view.string_part(&args[1], length.map_or(0..0, |length| span.of_string(length))).map(Reply::Bulk)
 }
 
 pub(crate) fn setrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
@@ -291,24 +294,24 @@ pub(crate) fn decrby(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 }
 
 fn add(view: &mut View<'_>, key: &Bytes, by: i64) -> Outcome {
-    let sum = add_integers(view.string(key)?.map_or(Ok(0), |held| integer(held))?, by)?;
+    let sum = add_integers(view.string(key)?.map_or(Ok(0), |held| integer(&held))?, by)?;
     view.put_string(key, sum.to_string().into(), view.expiry_ms(key))?;
     Ok(Reply::Integer(sum))
 }
 
 pub(crate) fn incrbyfloat(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let key = &args[1];
-    let sum = add_floats(view.string(key)?.map_or(b"0", |held| held), &args[2])?;
+    let sum = add_floats(view.string(key)?.as_deref().unwrap_or(b"0"), &args[2])?;
     view.put_string(key, sum.clone(), view.expiry_ms(key))?;
     Ok(Reply::Bulk(sum))
 }
 
 pub(crate) fn digest(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
-    Ok(view.string(&args[1])?.map(|value| digest_of(view, value).into()).into())
+    Ok(view.string(&args[1])?.map(|value| digest_of(view, &value).into()).into())
 }
 
 pub(crate) fn delifeq(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
-    let is_equal = view.string(&args[1])? == Some(&args[2]);
+    let is_equal = view.string(&args[1])?.as_ref() == Some(&args[2]);
     Ok((is_equal && view.take(&args[1]).is_some()).into())
 }
 
@@ -317,11 +320,16 @@ pub(crate) fn delex(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     const NO_CONDITION: &str = "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE";
     let holds = match &args[2..] {
         [] => true,
-        [word, given] => match view.string(&args[1]).map_err(|_| Reply::fixed_error(NO_STRING))? {
+        [_, _] if view.kind_of(&args[1]).is_some_and(|kind| kind != Kind::String) => {
+            return Err(Reply::fixed_error(NO_STRING));
+        }
+        [word, given] => match view.string(&args[1])? {
             None => false,
-            value => one_of(word, COMPARISONS)
-                .map_err(|_| Reply::fixed_error(NO_CONDITION))?
-                .holds(view, value, given)?,
+            value => one_of(word, COMPARISONS).map_err(|_| Reply::fixed_error(NO_CONDITION))?.holds(
+                view,
+                value.as_ref(),
+                given,
+            )?,
         },
         _ => return Err(wrong_arity(args)),
     };

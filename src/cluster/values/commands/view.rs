@@ -39,7 +39,7 @@ pub const KEYSPACE_FULL: Reply =
 pub struct Stored {
     /// How `bytes` are read.
     pub kind: Kind,
-    /// A string, or an encoded collection.
+    /// A string, an encoded collection, or the head of either.
     pub bytes: Bytes,
     /// The key is missing from this time on, in milliseconds since 1970. At most `i64::MAX`.
     pub expiry_ms: Option<u64>,
@@ -101,6 +101,8 @@ pub(crate) struct Item {
 enum Content {
     Encoded(Bytes),
     Decoded(Entries),
+    /// The head of a string that is stored in pages. The item has the kind of any other string.
+    StringHead(Bytes),
 }
 
 impl Slot {
@@ -114,6 +116,10 @@ impl Item {
         Self::encoded(Kind::String, bytes, expiry_ms)
     }
 
+    pub(super) fn paged_string(head: Bytes, expiry_ms: Option<u64>) -> Self {
+        Self { kind: Kind::String, expiry_ms, content: Content::StringHead(head) }
+    }
+
     pub(super) fn encoded(kind: Kind, bytes: Bytes, expiry_ms: Option<u64>) -> Self {
         Self { kind, expiry_ms, content: Content::Encoded(bytes) }
     }
@@ -123,36 +129,42 @@ impl Item {
         (!entries.is_empty()).then_some(Self { kind, expiry_ms, content: Content::Decoded(entries) })
     }
 
-    /// The key's value, if it holds only the roots of a collection that is stored in pages.
+    /// The key's value, if it is the head of a collection or a string that is stored in pages.
     pub(super) fn head(&self) -> Option<&Bytes> {
         match &self.content {
             Content::Encoded(bytes) if is_head(self.kind, bytes) => Some(bytes),
+            Content::StringHead(head) => Some(head),
             Content::Encoded(_) | Content::Decoded(_) => None,
         }
+    }
+
+    pub(super) fn string_head(&self) -> Option<&Bytes> {
+        if let Content::StringHead(head) = &self.content { Some(head) } else { None }
     }
 
     /// The key's value, if it is a hash in which some field has an expiry.
     pub(super) fn expiring(&self) -> Option<&Bytes> {
         match &self.content {
             Content::Encoded(bytes) if is_expiring(self.kind, bytes) => Some(bytes),
-            Content::Encoded(_) | Content::Decoded(_) => None,
+            Content::Encoded(_) | Content::Decoded(_) | Content::StringHead(_) => None,
         }
     }
 
     /// The length of the stored value.
     pub(super) fn bytes(&self) -> usize {
         match &self.content {
-            Content::Encoded(bytes) => bytes.len(),
+            Content::Encoded(bytes) | Content::StringHead(bytes) => bytes.len(),
             Content::Decoded(entries) => entries.bytes(),
         }
     }
 
     pub(crate) fn stored(&self) -> Stored {
-        let bytes = match &self.content {
-            Content::Encoded(bytes) => bytes.clone(),
-            Content::Decoded(entries) => entries.encode(),
+        let (kind, bytes) = match &self.content {
+            Content::Encoded(bytes) => (self.kind, bytes.clone()),
+            Content::Decoded(entries) => (self.kind, entries.encode()),
+            Content::StringHead(head) => (Kind::PagedString, head.clone()),
         };
-        Stored { kind: self.kind, bytes, expiry_ms: self.expiry_ms }
+        Stored { kind, bytes, expiry_ms: self.expiry_ms }
     }
 }
 
@@ -222,10 +234,9 @@ impl<'a> View<'a> {
     pub fn load(&mut self, key: Bytes, stored: Option<Stored>) {
         let live = stored.filter(|stored| !self.is_past(stored.expiry_ms));
         let live = live.filter(|stored| !self.is_past(expiring::last_ms(stored.kind, &stored.bytes)));
-        let item = live.map(|Stored { kind, bytes, expiry_ms }| Item {
-            kind,
-            expiry_ms,
-            content: Content::Encoded(bytes),
+        let item = live.map(|Stored { kind, bytes, expiry_ms }| match kind == Kind::PagedString {
+            true => Item::paged_string(bytes, expiry_ms),
+            false => Item::encoded(kind, bytes, expiry_ms),
         });
         self.swap(&key, item, false);
     }
@@ -327,15 +338,14 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    /// Writes `part` at `offset` of a string, which is padded with zeros. Returns its new length.
-    pub(super) fn patch_string(&mut self, key: &Bytes, offset: usize, part: &[u8]) -> Result<usize, Reply> {
+    /// Writes `part` at `offset` of a flat string, which is padded with zeros. The caller has checked the new length.
+    pub(super) fn patch_flat_string(&mut self, key: &Bytes, offset: usize, part: &[u8]) -> Result<(), Reply> {
         let end = offset.saturating_add(part.len());
-        let held = self.string(key)?;
+        let held = self.flat_string(key)?;
         let length = held.map_or(0, Bytes::len).max(end);
         // A value whose buffer is not shared is patched in place, so only the first of many patches is charged for a
         // copy.
         let untouched = held.filter(|held| held.is_unique()).map_or(0, Bytes::len);
-        self.check_size(length)?;
         let had = held.map_or(0, Bytes::len);
         self.work.reserve(length - had)?;
         self.work.charge(had - untouched);
@@ -343,12 +353,14 @@ impl<'a> View<'a> {
             Some(Item { content: Content::Encoded(bytes), expiry_ms, .. }) => {
                 (BytesMut::from(bytes), expiry_ms)
             }
-            Some(Item { content: Content::Decoded(_), .. }) | None => (BytesMut::new(), None),
+            Some(Item { content: Content::Decoded(_) | Content::StringHead(_), .. }) | None => {
+                (BytesMut::new(), None)
+            }
         };
         value.resize(length, 0);
         value[offset..end].copy_from_slice(part);
         self.put(key, Some(Item::string(value.freeze(), expiry_ms)));
-        Ok(length)
+        Ok(())
     }
 
     /// The entries of a collection that is stored as one value; empty if the key is missing.
@@ -381,7 +393,9 @@ impl<'a> View<'a> {
     pub(super) fn take_entries(&mut self, key: &Bytes) -> (Entries, Option<u64>) {
         match self.take(key) {
             Some(Item { content: Content::Decoded(entries), expiry_ms, .. }) => (entries, expiry_ms),
-            Some(Item { content: Content::Encoded(_), .. }) | None => (Entries::new(), None),
+            Some(Item { content: Content::Encoded(_) | Content::StringHead(_), .. }) | None => {
+                (Entries::new(), None)
+            }
         }
     }
 
@@ -453,7 +467,8 @@ impl<'a> View<'a> {
         self.item(key)?.expiry_ms
     }
 
-    pub(super) fn string(&self, key: &[u8]) -> Result<Option<&Bytes>, Reply> {
+    /// The value of a key that does not hold a string in pages.
+    pub(super) fn flat_string(&self, key: &[u8]) -> Result<Option<&Bytes>, Reply> {
         match self.item(key) {
             None => Ok(None),
             Some(Item { kind: Kind::String, content: Content::Encoded(bytes), .. }) => Ok(Some(bytes)),
@@ -465,7 +480,7 @@ impl<'a> View<'a> {
     fn decoded(&self, key: &[u8]) -> &Entries {
         match self.item(key).map(|item| &item.content) {
             Some(Content::Decoded(entries)) => entries,
-            Some(Content::Encoded(_)) | None => &entries::NONE,
+            Some(Content::Encoded(_) | Content::StringHead(_)) | None => &entries::NONE,
         }
     }
 

@@ -103,7 +103,7 @@ impl Event {
 
     /// The events of a plain SET, on a key that held a value of this kind.
     pub fn of_set(before: Option<Kind>) -> impl Iterator<Item = Self> {
-        let changes_type = before.is_some_and(|kind| kind != Kind::String);
+        let changes_type = before.is_some_and(|kind| kind.shown() != Kind::String);
         let first = if before.is_some() { Self::OVERWRITTEN } else { Self::NEW };
         [Some(first), changes_type.then_some(Self::TYPE_CHANGED), Some(Self::SET)].into_iter().flatten()
     }

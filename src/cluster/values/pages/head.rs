@@ -19,6 +19,7 @@ use super::name::{OWNER_BYTES_MAX, PageName};
 use super::node::{self, HASH_BYTES, HEIGHT_MAX, Node, Order, Sheaf, take_number};
 use super::read::overlapping;
 use super::stream::Trees;
+use super::string::{stored_pages, whole_string};
 use super::{Fault, PageCache, Pages, Patience, fields};
 use crate::expiring::{inner, is_expiring};
 use crate::kind::Kind;
@@ -65,7 +66,11 @@ pub fn collection_id(kind: Kind, value: &[u8]) -> Option<u64> {
 #[must_use]
 pub fn reachable(key: &[u8], kind: Kind, value: &Bytes, source: &dyn Pages) -> Option<Vec<Bytes>> {
     let (page_cache, mut keys) = (PageCache::new(source), Vec::new());
-    if collection_id(kind, value).is_some() {
+    if kind == Kind::PagedString {
+        let name = PageName { owner: key, id: collection_id(kind, value)? };
+        whole_string(key, value, &page_cache)?;
+        keys.extend(stored_pages(value).into_iter().map(|number| name.key(number)));
+    } else if collection_id(kind, value).is_some() {
         let (mut nodes, mut sheaf) = match kind == Kind::Stream {
             true => Trees::open(&page_cache, key, Some(value)).ok()?.into_parts(),
             false => {
@@ -398,7 +403,7 @@ fn heights(kind: Kind) -> &'static [u8] {
     match kind {
         Kind::List => &[0, 1, 1, 1, 0],
         Kind::SortedSet => &[1, 1],
-        Kind::Hash | Kind::Set | Kind::String | Kind::Stream => &[1],
+        Kind::Hash | Kind::Set | Kind::String | Kind::PagedString | Kind::Stream => &[1],
     }
 }
 

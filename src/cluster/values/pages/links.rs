@@ -4,6 +4,7 @@
 use super::head::{Paged, collection_id};
 use super::node;
 use super::stream::Trees;
+use super::string::stored_pages;
 use super::{Fault, PageCache, PageName, Patience};
 use crate::expiring::inner;
 use crate::kind::Kind;
@@ -15,6 +16,7 @@ use bytes::Bytes;
 pub fn pages_below_head(key: &[u8], kind: Kind, value: &Bytes) -> Vec<u64> {
     let page_cache = PageCache::blank();
     let roots = match kind {
+        Kind::PagedString => return stored_pages(value),
         Kind::Stream => Trees::open(&page_cache, key, Some(value)).map(|trees| trees.into_parts().0),
         _ => Paged::open(&page_cache, key, kind, value).map(|paged| paged.roots.into_vec()),
     };

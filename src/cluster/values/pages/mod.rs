@@ -9,6 +9,7 @@
 //! | `head` | the key's own value, and the trees of each kind of collection |
 //! | `links` | which pages a head or a page refers to, for mirrors and for copies |
 //! | `stream` | the same for a stream |
+//! | `string` | a large string, whose pages have a fixed size and form no tree |
 //! | `fields` | the trees of a hash whose fields expire |
 //!
 //! A key's value and its pages may be damaged or forged, in a backup or a batch, so no bytes may cause a panic or
@@ -22,6 +23,7 @@ mod name;
 mod node;
 mod read;
 pub(super) mod stream;
+mod string;
 #[cfg(test)]
 mod tests;
 
@@ -32,6 +34,8 @@ pub(super) use links::copy_pages;
 pub use links::{pages_below, pages_below_head, with_collection_id};
 pub(super) use name::is_page_of;
 pub use name::{PageName, owner_of};
+pub(super) use string::{PagedString, string_start};
+pub use string::{string_length, whole_string};
 
 use super::events::Journal;
 use super::mirror::Memory;

@@ -159,7 +159,7 @@ impl Reader<'_> {
                     Part::Field { name, value, expiry_ms: (ms > 0).then_some(ms) }
                 }
                 Kind::SortedSet => Part::Member { name, score: checked_score(parsed(&entries.word()?)?)? },
-                Kind::List | Kind::Set | Kind::String | Kind::Stream => Part::Plain(name),
+                Kind::List | Kind::Set | Kind::String | Kind::PagedString | Kind::Stream => Part::Plain(name),
             })?;
         }
         Ok(())

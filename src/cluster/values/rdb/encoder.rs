@@ -77,7 +77,7 @@ impl Encoder {
         let plain = |number, bytes| Encoded { number, version: PLAIN_VERSION, bytes };
         let earliest_ms = self.fields.iter().filter_map(|field| field.expiry_ms).min();
         Some(match (self.kind, earliest_ms) {
-            (Kind::String, _) => plain(0, self.body),
+            (Kind::String | Kind::PagedString, _) => plain(0, self.body),
             (Kind::List, _) => plain(1, [head, self.body].concat()),
             (Kind::Set, _) => plain(2, [head, self.body].concat()),
             (Kind::Hash, None) => plain(4, [head, self.body].concat()),

@@ -46,9 +46,10 @@ impl Register {
         rules: &Rules,
         paging: Option<Paging<'_>>,
     ) -> Applied {
-        let done = match self.meets(&operation.command.condition) {
-            true => self.act(&operation.command.action, operation.ttl_ms, stamp, rules, paging),
-            false => Err(Status::Unmet),
+        let done = match self.meets(&operation.command.condition, paging) {
+            Ok(true) => self.act(&operation.command.action, operation.ttl_ms, stamp, rules, paging),
+            Ok(false) => Err(Status::Unmet),
+            Err(status) => Err(status),
         };
         let (status, number) = match done {
             Ok(Acted::Replies(replies)) => return Applied::Replies(replies),
@@ -64,21 +65,16 @@ impl Register {
         self.lease = None;
     }
 
-    /// The register's value, or an error if that is a Redis collection.
-    pub(super) fn string(&self) -> Result<Option<&Bytes>, Status> {
-        if self.kind == Kind::String { Ok(self.value.as_ref()) } else { Err(Status::WrongKind) }
-    }
-
     #[deny(clippy::wildcard_enum_match_arm)]
-    fn meets(&self, condition: &Condition) -> bool {
-        match condition {
+    fn meets(&self, condition: &Condition, paging: Option<Paging<'_>>) -> Result<bool, Status> {
+        Ok(match condition {
             Condition::Always => true,
             Condition::Absent => self.value.is_none(),
             Condition::Exists => self.value.is_some(),
             Condition::Version(version) => self.version == *version,
-            Condition::Value(value) => self.string() == Ok(Some(value)),
+            Condition::Value(value) => self.to_compare(value, paging)?.as_ref() == Some(value),
             _ => false,
-        }
+        })
     }
 
     #[deny(clippy::wildcard_enum_match_arm)]
@@ -106,7 +102,7 @@ impl Register {
                 self.start_lease(ms, rules);
             }
             Action::Restore { kind, ref value, version } => {
-                let kind = Kind::of(kind).ok_or(Status::WrongKind)?;
+                let kind = Kind::of(kind).filter(|&kind| rules.knows(kind)).ok_or(Status::WrongKind)?;
                 if stamp.0 <= version && !rules.planted.is(Mutant::RestoreOldVersions) {
                     return Err(Status::Unmet);
                 }
@@ -119,18 +115,25 @@ impl Register {
                 (self.kind, self.lease) = (kind, None);
             }
             Action::Add(by) => {
-                let held = self.string()?.map_or(Some(0), |held| integer(held)).ok_or(Status::NotANumber)?;
+                let held = self.number(paging)?.ok_or(Status::NotANumber)?;
                 let sum = held.checked_add(by).ok_or(Status::Overflow)?;
                 return self.store(sum.to_string().into(), kept, stamp, rules).map(|()| Acted::Number(sum));
             }
             Action::Append(ref suffix) => {
-                let length = self.string()?.map_or(0, Bytes::len) + suffix.len();
+                if self.has_collection() {
+                    return Err(Status::WrongKind);
+                }
+                let length = self.length() + suffix.len();
                 if length > rules.value_bytes_max {
                     return Err(Status::TooLarge);
                 }
                 // `BytesMut::from` reuses a buffer that is not shared, so only the first of many appends copies the
                 // value.
-                let mut value = self.value.take().map(BytesMut::from).unwrap_or_default();
+                let held = match self.kind == Kind::PagedString {
+                    true => self.string_up_to(length, paging)?,
+                    false => self.value.take(),
+                };
+                let mut value = held.map(BytesMut::from).unwrap_or_default();
                 value.extend_from_slice(suffix);
                 return self.store(value.freeze(), kept, stamp, rules).map(|()| Acted::Number(length as i64));
             }
@@ -172,8 +175,8 @@ impl Register {
         if let Some(stored) = change.filter(|_| writes) {
             // A value that was stored before the size limit was lowered may keep its size, so that its TTL can still
             // change.
-            let bytes_max = rules.redis_bytes_max.max(self.value.as_ref().map_or(0, Bytes::len));
-            if stored.as_ref().is_some_and(|stored| stored.bytes.len() > bytes_max) {
+            let bytes_max = rules.redis_bytes_max.max(self.length());
+            if stored.as_ref().is_some_and(|stored| stored.kind.length_of(&stored.bytes) > bytes_max) {
                 return Err(Status::TooLarge);
             }
             self.set_stored(stored, stamp);
@@ -241,8 +244,4 @@ impl Register {
         (self.value, self.expiry, self.version) = (Some(value), expiry, stamp.0);
         (self.kind, self.last_version) = (Kind::String, 0);
     }
-}
-
-pub(super) fn integer(value: &[u8]) -> Option<i64> {
-    std::str::from_utf8(value).ok()?.parse().ok()
 }

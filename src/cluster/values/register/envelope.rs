@@ -19,6 +19,12 @@
 //! ```text
 //! value    | the same head | bytes of receipts u16 | receipt ... | expiry u64 | hold | the client's value |
 //! ```
+//! The head of a string in pages is *measured*, unless it has the longer format: its stamp and its padded length give
+//! the [string's length](Envelope::listed_bytes).
+//!
+//! ```text
+//! value    | the same head | bytes of receipts u16 | receipt ... | bytes of padding u8 | padding | the string's head |
+//! ```
 //! So log, index, cache, compaction, moves and anti-entropy need no second kind of entry, and the index alone shows
 //! a register's age, its value's length, and whether it is dead.
 
@@ -43,6 +49,8 @@ const RECEIPT_BYTES_MAX: usize = RECEIPT_BYTES_MIN + <Effect as Field>::BYTES_MI
 pub(super) const SHORT_REPLIES_BYTES_MAX: usize = RECEIPT_BYTES_MAX - RECEIPT_BYTES_MIN - 4;
 /// Bytes that suffice for a lock with a small value, or for the record of a transaction with a few keys.
 const HOLD_BYTES_USUAL: usize = 256;
+/// The most bytes that the format of a measured register adds.
+const PADDING_BYTES_MAX: usize = 3 + u8::MAX as usize;
 /// The low bits of a sibling's stamp. They hold the length in bytes of the results that are kept for retries.
 const COUNT: u64 = 0xffff;
 /// A special value in the [`COUNT`] bits: a transaction or a lease still needs the register, so it must not expire.
@@ -59,7 +67,7 @@ const RECEIPTS_BYTES_MAX: usize =
     RECEIPTS_MAX * RECEIPT_BYTES_MAX + REDIS_RECEIPT_BYTES_MAX + TRAILER_BYTES_MAX;
 
 const _: () = assert!(TRAILER_BYTES_MAX < RECEIPT_BYTES_MIN);
-const _: () = assert!(RECEIPTS_BYTES_MAX < UNPINNED as usize);
+const _: () = assert!(RECEIPTS_BYTES_MAX < Envelope::MEASURED as usize);
 // A lock is no larger than its transaction's request, plus a few fixed fields.
 const _: () = assert!(
     RECEIPTS_BYTES_MAX + LARGE_VALUE_BYTES_MAX + LARGE_COMMAND_BYTES_MAX + 1024 <= STORED_VALUE_BYTES_MAX
@@ -115,7 +123,8 @@ impl Register {
             (self.value.as_ref().map_or(0, Bytes::len), self.receipts.iter().map(Receipt::bytes));
         let hold = self.hold.as_deref().map_or(0, |hold| HOLD_BYTES_USUAL + hold.payload_bytes());
         let hold = self.lease.map_or(hold, |_| hold.max(HOLD_BYTES_USUAL));
-        HEAD_BYTES + receipts.sum::<usize>() + TRAILER_BYTES_MAX + hold + value
+        let padding = if self.kind == Kind::PagedString { PADDING_BYTES_MAX } else { 0 };
+        HEAD_BYTES + receipts.sum::<usize>() + TRAILER_BYTES_MAX + hold + padding + value
     }
 
     /// Writes the register as it is sent and stored. Returns its sibling's stamp and expiry.
@@ -127,7 +136,8 @@ impl Register {
         let receipt_bytes = self.receipts.iter().map(Receipt::bytes).sum::<usize>() + trailer_bytes;
         let version = self.version.max(self.last_version);
         [version, self.changed.0, self.horizon.0].into_iter().for_each(|number| out.u64(number));
-        if is_long {
+        let measured = self.paged_length().filter(|_| !is_long);
+        if is_long || measured.is_some() {
             out.u16(receipt_bytes as u16);
         }
         self.receipts.iter().for_each(|receipt| receipt.write(out));
@@ -143,6 +153,12 @@ impl Register {
             }
             self.hold.iter().for_each(|hold| hold.write(out));
             count = if self.is_pinned() { PINNED } else { UNPINNED };
+        }
+        if let Some(length) = measured {
+            let padding;
+            (count, padding) = Envelope::measure(length, HEAD_BYTES + 3 + receipt_bytes + value.len());
+            out.u8(padding);
+            out.raw(&[0; u8::MAX as usize][..padding.into()]);
         }
         out.raw(value);
         let expiry = if self.value.is_some() {
@@ -181,7 +197,8 @@ impl Register {
         let (is_deleted, mut reader) = (end == Some(WallMs::DELETED), Reader::new(bytes));
         let (version, changed, horizon) = (reader.u64()?, Stamp(reader.u64()?), Stamp(reader.u64()?));
         let is_long = stamp.0 & COUNT >= UNPINNED;
-        let receipt_bytes = usize::from(if is_long { reader.u16()? } else { stamp.0 as u16 });
+        let is_measured = !is_long && stamp.0 & COUNT >= Envelope::MEASURED;
+        let receipt_bytes = usize::from(if is_long || is_measured { reader.u16()? } else { stamp.0 as u16 });
         let rest_bytes = reader.left().checked_sub(receipt_bytes).ok_or(DecodeError::Truncated)?;
         // If the key has receipts (results kept for retries), reserve room for one more, which the next write may add.
         let mut receipts =
@@ -200,6 +217,9 @@ impl Register {
         };
         let has_hold = is_long && (lease.is_none() || reader.u8()? != 0);
         let hold = has_hold.then(|| Field::read(&mut reader, "hold")).transpose()?;
+        if is_measured {
+            (0..reader.u8()?).try_for_each(|_| reader.u8().map(drop))?;
+        }
         let value = (!is_deleted).then(|| reader.into_rest());
         let (version, last_version) = if is_deleted { (0, version) } else { (version, 0) };
         Ok(Self {
@@ -218,12 +238,13 @@ impl Register {
     }
 }
 
-/// The version and the value of an encoded register, read without copying. `None` if the register has a collection,
-/// transaction state or a lease. A tombstone gives an empty value, and only its sibling's expiry tells it apart.
+/// The version and the value of an encoded register, read without copying. `None` if the register has pages, a
+/// collection, transaction state or a lease. A tombstone gives an empty value, and only its sibling's expiry tells it
+/// apart.
 #[inline]
 #[must_use]
 pub fn plain_string(envelope: &[u8], stamp: Stamp) -> Option<(u64, &[u8])> {
-    let receipt_bytes = Some(stamp.0 & COUNT).filter(|&count| count < UNPINNED)? as usize;
+    let receipt_bytes = Some(stamp.0 & COUNT).filter(|&count| count < Envelope::MEASURED)? as usize;
     let (mut receipts, value) = envelope.get(HEAD_BYTES..)?.split_at_checked(receipt_bytes)?;
     while !receipts.is_empty() {
         let bytes = match *receipts.get(RECEIPT_BYTES_MIN - 1..)? {

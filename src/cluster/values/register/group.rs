@@ -27,9 +27,8 @@ impl Register {
 
     /// Evaluates a transaction's comparisons on this key, without running any of its operations.
     #[must_use]
-    pub fn test(&self, part: &Part, rules: &Rules) -> Trial {
-        let holds = part.tests.iter().all(|test| self.passes(test));
-        Trial { stamp: self.next_stamp(Stamp(0), rules), version: self.version, holds, ..Trial::default() }
+    pub fn test(&self, part: &Part, rules: &Rules, paging: Option<Paging<'_>>) -> Trial {
+        self.compare(part, self.next_stamp(Stamp(0), rules), paging)
     }
 
     /// Applies a transaction's operations on this key: those for success or those for failure, as `succeeded` says.
@@ -41,6 +40,9 @@ impl Register {
         rules: &Rules,
         paging: Option<Paging<'_>>,
     ) -> bool {
+        if trial.then.failure.is_some() {
+            return false;
+        }
         let (ops, before) =
             (part.branch(succeeded), (self.version, self.last_version, self.expiry, self.lease));
         *(if succeeded { &mut trial.then } else { &mut trial.otherwise }) =

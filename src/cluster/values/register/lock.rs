@@ -1,7 +1,7 @@
 //! What a transaction does on one of its keys: evaluate its operations without applying them, lock the key, and unlock
 //! it with or without applying the writes.
 
-use super::action::{Acted, integer};
+use super::action::Acted;
 use super::hold::{Hold, Holder, Lock};
 use super::{ClusterTime, Register, Rules};
 use crate::batch::Paging;
@@ -117,29 +117,35 @@ impl Register {
             }
             tried
         };
-        StepReply::Tried(Trial {
-            stamp,
-            version: self.version,
-            holds: part.tests.iter().all(|test| self.passes(test)),
-            then: branch(&part.then),
-            otherwise: branch(&part.otherwise),
-        })
+        let mut trial = self.compare(part, stamp, paging);
+        if trial.then.failure.is_none() {
+            (trial.then, trial.otherwise) = (branch(&part.then), branch(&part.otherwise));
+        }
+        StepReply::Tried(trial)
+    }
+
+    /// Evaluates a transaction's comparisons on this key. If they need pages that cannot be read, both branches of the
+    /// trial have that failure.
+    pub(super) fn compare(&self, part: &Part, stamp: Stamp, paging: Option<Paging<'_>>) -> Trial {
+        let holds = part.tests.iter().try_fold(true, |holds, test| Ok(holds && self.passes(test, paging)?));
+        let branch = || Branch { results: Vec::new(), failure: holds.err() };
+        Trial { stamp, version: self.version, holds: holds == Ok(true), then: branch(), otherwise: branch() }
     }
 
     #[deny(clippy::wildcard_enum_match_arm)]
-    pub(super) fn passes(&self, test: &Test) -> bool {
-        match *test {
+    fn passes(&self, test: &Test, paging: Option<Paging<'_>>) -> Result<bool, Status> {
+        Ok(match *test {
             Test::Exists(exists) => self.value.is_some() == exists,
             Test::Version { relation, version } => holds(relation, Some(self.version.cmp(&version))),
             Test::Value { relation, ref value } => {
-                holds(relation, self.string().ok().flatten().map(|held| held.cmp(value)))
+                holds(relation, self.to_compare(value, paging)?.map(|held| held.cmp(value)))
             }
             Test::Number { relation, number } => {
-                let held = self.string().ok().and_then(|held| held.map_or(Some(0), |held| integer(held)));
+                let held = if self.has_collection() { None } else { self.number(paging)? };
                 holds(relation, held.map(|held| held.cmp(&number)))
             }
             _ => false,
-        }
+        })
     }
 
     /// Applies a transaction's operations on this key until one fails. No failure depends on the time, so the commit
@@ -156,10 +162,10 @@ impl Register {
             let existed = self.value.is_some();
             let (number, value) =
                 match op.action.as_ref().map(|action| self.act(action, op.ttl_ms, version, rules, paging)) {
-                    None if self.string().is_err() => {
-                        return Branch { results, failure: Some(Status::WrongKind) };
-                    }
-                    None => (0, self.value.clone()),
+                    None => match self.string_up_to(VALUE_BYTES_MAX + 1, paging) {
+                        Ok(value) => (0, value),
+                        Err(status) => return Branch { results, failure: Some(status) },
+                    },
                     Some(Ok(Acted::Number(number))) => (number, None),
                     Some(Ok(Acted::Replies(replies))) => (0, Some(replies.all)),
                     Some(Err(Status::Missing)) => (0, None),

@@ -29,9 +29,9 @@ impl Register {
         let is_late = |until| until <= rules.time.latest && !rules.planted.is(Mutant::MirrorPastLease);
         let reply = match (order, until) {
             (Order::Time, _) => Reply::Time(rules.time.earliest),
-            (Order::Look, _) => Reply::Digest(self.digest()),
+            (Order::Look, _) => Reply::Digest(self.digest(paging)),
             (Order::Read { since, wanted, bytes }, None) => {
-                Reply::Read(mirror::read(self.held().stored, since, &wanted, bytes, paging))
+                Reply::Read(mirror::read(self.flattened(paging)?, since, &wanted, bytes, paging))
             }
             (Order::Read { .. }, Some(_)) | (_, None) => return Err(Status::Unmet),
             (_, Some(until)) if is_late(until) => Reply::Late,
@@ -66,6 +66,7 @@ impl Register {
     ) -> Result<Reply, Status> {
         let held = self.held();
         let stored = match stored.filter(|it| it.expiry_ms.is_none_or(|at| at > rules.time.earliest.0)) {
+            Some(stored) if stored.kind == Kind::PagedString => return Err(Status::WrongKind),
             Some(stored) if stored.bytes.len() > rules.redis_bytes_max => return Err(Status::TooLarge),
             Some(stored) => match mirror::prepare_store(&held, (base, stored), pages, paging, rules.planted)?
             {
@@ -83,16 +84,15 @@ impl Register {
             self.set_stored(stored, stamp);
             self.lease = None;
         }
-        Ok(Reply::Stored(Receipt { version: self.version, digest: self.digest(), is_changed }))
+        Ok(Reply::Stored(Receipt { version: self.version, digest: self.digest(paging), is_changed }))
     }
 
     /// A hash of the key's state, equal to the one that a watch reports when it is asked for digests instead of values.
-    fn digest(&self) -> u64 {
-        match self.value.as_deref() {
-            Some(value) if self.kind != Kind::String || value.len() > VALUE_BYTES_MAX => {
-                digest_of_collection(self.version, self.expiry)
-            }
-            value => digest_of_values(value.map(|value| (value, self.expiry))),
+    fn digest(&self, paging: Paging<'_>) -> u64 {
+        let is_short = self.length() <= VALUE_BYTES_MAX;
+        match is_short.then(|| self.string_up_to(VALUE_BYTES_MAX, Some(paging))) {
+            Some(Ok(value)) => digest_of_values(value.as_deref().map(|value| (value, self.expiry))),
+            Some(Err(_)) | None => digest_of_collection(self.version, self.expiry),
         }
     }
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | this one | applying a command exactly once |
 //! | `action` | what each command does to the value. `values::batch` runs those of Redis |
+//! | `string` | reading the value as a string, which may be in pages |
 //! | `mirrored` | what a mirror's order does to it |
 //! | `events` | what keyspace notifications say of those |
 //! | `replies` | where the replies to Redis commands are kept for a retry |
@@ -26,6 +27,7 @@ mod mirrored;
 mod record;
 mod replies;
 mod results;
+mod string;
 #[cfg(test)]
 mod tests;
 
@@ -299,6 +301,11 @@ impl Rules {
     #[must_use]
     pub fn has_time(&self) -> bool {
         self.time.known().is_some()
+    }
+
+    /// Whether all servers can read a value of this kind.
+    fn knows(&self, kind: Kind) -> bool {
+        kind != Kind::PagedString || self.step.has_paged_strings()
     }
 
     /// These rules without the keyspace's limits, for writes that are decided already. The limits may have changed

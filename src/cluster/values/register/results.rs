@@ -31,6 +31,12 @@ pub fn results(
 ) -> Result<(Results, Commit), TransactionReply> {
     let (succeeded, version) = choose(trials.iter().copied());
     let positions = if succeeded { &plan.then } else { &plan.otherwise };
+    // Only a comparison that could not read its string fails a branch in which its key has no operation.
+    let mut idle = plan.parts.iter().zip(trials).filter(|(part, _)| part.branch(succeeded).is_empty());
+    let failure = |trial: &Trial| if succeeded { trial.then.failure } else { trial.otherwise.failure };
+    if let Some(status) = idle.find_map(|(_, trial)| failure(trial)) {
+        return Err(TransactionReply::Rejected { succeeded, op: 0, status });
+    }
     let mut taken = SmallVec::<[u16; TRANSACTION_KEYS_MAX]>::from_elem(0, trials.len());
     let mut ops = Vec::with_capacity(positions.len());
     let mut read_bytes = positions.len().saturating_sub(TRANSACTION_OPS_MAX) * RESULT_BYTES;

@@ -21,7 +21,7 @@ use crate::limits::{
     REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_RUNS_MAX, REDIS_RUNS_BYTES, REDIS_RUNS_CHANGED_BYTES_MAX,
     REDIS_SCRIPT_STEPS_MAX,
 };
-use crate::pages::PageCache;
+use crate::pages::{PageCache, whole_string};
 use crate::reply::Reply;
 use crate::scripts::{Digest, NO_SCRIPT};
 use crate::step::StepLimits;
@@ -229,6 +229,18 @@ impl<'a> State<'a> {
             encode_array(mentions.len(), out);
         }
         let fits = mentions.iter().all(|mention| match stored(&self.held[mention.place]) {
+            Some(Stored { kind: Kind::PagedString, bytes, .. })
+                if self.setting.planted.is(Mutant::GetStringHead) =>
+            {
+                encode_bulk(bytes, out, REPLY_BYTES_MAX)
+            }
+            Some(Stored { kind: Kind::PagedString, bytes, .. }) => {
+                self.page_cache.is_some_and(|page_cache| {
+                    // A late page voids the replies. The next keys are still read, to ask for their pages.
+                    whole_string(self.joined.key(self.batch, mention.place), bytes, page_cache)
+                        .map_or(page_cache.is_late(), |string| encode_bulk(&string, out, REPLY_BYTES_MAX))
+                })
+            }
             Some(Stored { kind: Kind::String, bytes, .. }) => encode_bulk(bytes, out, REPLY_BYTES_MAX),
             Some(_) if !is_array => encode(&Reply::WRONG_TYPE, out, REPLY_BYTES_MAX),
             Some(_) | None => encode(&Reply::Nil, out, REPLY_BYTES_MAX),
@@ -240,6 +252,7 @@ impl<'a> State<'a> {
         let (held, expiry_ms) = match stored(&self.held[place]) {
             None => (0, None),
             Some(Stored { kind: Kind::String, bytes, expiry_ms }) => (integer(bytes)?, *expiry_ms),
+            Some(Stored { kind: Kind::PagedString, .. }) => return Err(Reply::NOT_AN_INTEGER),
             Some(_) => return Err(Reply::WRONG_TYPE),
         };
         let sum = add_integers(held, by)?;

@@ -8,7 +8,9 @@
 //! An entry whose length is 0 ends after that length. It names a key that was read, and that the frame leaves
 //! unchanged. A frame is encoded once, and the same bytes are sent, logged and merged.
 
-use crate::limits::{KEY_BYTES_MAX, LONG_FRAME_BYTES_MAX, STORED_VALUE_BYTES_MAX};
+use crate::limits::{
+    KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, LONG_FRAME_BYTES_MAX, STORED_VALUE_BYTES_MAX, VALUE_BYTES_MAX,
+};
 use crate::types::{Ballot, Epoch, KeyspaceId, SectorId, Stamp, WallMs};
 use crate::wire::codec::{Cursor, DecodeError, Reader, Writer};
 use crate::wire::field::Field;
@@ -133,6 +135,13 @@ impl Envelope<'_> {
     pub const PINNED: u64 = 0xffff;
     /// The size in bytes of the fields that every register begins with.
     pub const HEAD_BYTES: usize = 24;
+    /// From this value on, the low 16 bits of the stored timestamp [measure](Self::measure) a string that is in pages.
+    /// The two highest values have other meanings.
+    pub const MEASURED: u64 = 59_500;
+    /// The first value for a string of over [`VALUE_BYTES_MAX`], whose length is rounded.
+    const ROUNDED: u64 = Self::MEASURED + (VALUE_BYTES_MAX >> 8) as u64 + 1;
+    /// The bytes to a multiple of which such a length is rounded up.
+    const ROUNDED_BYTES: usize = 8 << 10;
 
     /// Whether the register has no value.
     #[inline]
@@ -147,11 +156,51 @@ impl Envelope<'_> {
     #[inline]
     #[must_use]
     pub fn value_bytes(stamp: Stamp, stored_bytes: u32) -> u32 {
-        let receipt_bytes = if is_pinned(stamp) { 0 } else { stamp.0 & Self::PINNED };
+        let is_counted = !is_pinned(stamp) && Self::measure_in(stamp).is_none();
+        let receipt_bytes = if is_counted { stamp.0 & Self::PINNED } else { 0 };
         stored_bytes
             .saturating_sub(u32::try_from(Self::HEAD_BYTES as u64 + receipt_bytes).unwrap_or(u32::MAX))
     }
+
+    /// Like [`value_bytes`](Self::value_bytes), but for the head of a string in pages it is the length of the string.
+    #[must_use]
+    pub fn listed_bytes(stamp: Stamp, stored_bytes: u32) -> u32 {
+        match Self::measure_in(stamp) {
+            None => Self::value_bytes(stamp, stored_bytes),
+            Some(count @ ..Self::ROUNDED) => (((count - Self::MEASURED) as u32) << 8) | (stored_bytes & 0xff),
+            Some(count) => {
+                (VALUE_BYTES_MAX + (count - Self::ROUNDED + 1) as usize * Self::ROUNDED_BYTES) as u32
+            }
+        }
+    }
+
+    /// Whether a key with this timestamp holds a string in pages whose exact length is listed.
+    #[must_use]
+    pub fn is_measured_exactly(stamp: Stamp) -> bool {
+        Self::measure_in(stamp).is_some_and(|count| count < Self::ROUNDED)
+    }
+
+    /// Encodes the length of a string in pages in what the index keeps of its head, so that a listing need not read
+    /// that. Returns the low bits of the timestamp, and the bytes of padding for a register of `stored_bytes`. The
+    /// padding gives the register's length the lowest byte of the string's.
+    #[must_use]
+    pub fn measure(length: usize, stored_bytes: usize) -> (u64, u8) {
+        match length.checked_sub(VALUE_BYTES_MAX + 1) {
+            None => (Self::MEASURED + (length >> 8) as u64, length.wrapping_sub(stored_bytes) as u8),
+            Some(excess) => (Self::ROUNDED + (excess / Self::ROUNDED_BYTES) as u64, 0),
+        }
+    }
+
+    #[inline]
+    fn measure_in(stamp: Stamp) -> Option<u64> {
+        Some(stamp.0 & Self::PINNED).filter(|count| (Self::MEASURED..Self::PINNED - 1).contains(count))
+    }
 }
+
+const _: () = assert!(
+    Envelope::ROUNDED + (((LARGE_VALUE_BYTES_MAX - VALUE_BYTES_MAX) / Envelope::ROUNDED_BYTES) as u64)
+        < Envelope::PINNED
+);
 
 /// Whether a transaction still needs the strong key that is stored with this timestamp, so that it must not be
 /// garbage-collected.

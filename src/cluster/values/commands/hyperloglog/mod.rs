@@ -21,7 +21,7 @@ const REGISTERS_STEPS: usize = 2 * REGISTERS;
 fn open(view: &View<'_>, key: &[u8]) -> Result<Option<Sketch>, Reply> {
     let Some(value) = view.string(key)? else { return Ok(None) };
     view.work().reserve(value.len())?;
-    Sketch::open(value).map(Some)
+    Sketch::open(&value).map(Some)
 }
 
 /// Raises registers to at least these ranks. Returns whether any was lower.
@@ -67,7 +67,7 @@ pub(crate) fn pfadd(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 
 pub(crate) fn pfcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     if let [_, key] = args
-        && let Some(count) = view.string(key)?.and_then(|value| sketch::cached_count(value))
+        && let Some(count) = view.string(key)?.and_then(|value| sketch::cached_count(&value))
     {
         return Ok(Reply::Integer(count));
     }

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 mod fields;
 mod steps;
 mod streams;
+mod strings;
 
 /// A simulated shard. If `page_bytes` is 0, its collections are flat and have no pages.
 #[derive(Default)]

@@ -1,5 +1,6 @@
 //! One client's request to a strong key: what it asks of the register, and how it is answered.
 
+use super::own_pages::OwnPages;
 use crate::base::Requester;
 use crate::env::Env;
 use crate::requests::check::{Checked, check_mirror};
@@ -22,7 +23,7 @@ use gtstore_protocol::wire::client::{
 use gtstore_protocol::wire::peer::PeerReply;
 use gtstore_values::batch::Paging;
 use gtstore_values::commands::Kind;
-use gtstore_values::pages::PageName;
+use gtstore_values::pages::{PageCache, PageName};
 use gtstore_values::register::{Holder, Operation, Ran, Register, Rules, is_reserved};
 use gtstore_values::runs::{Batch, is_address};
 use gtstore_values::scripts::is_script_key;
@@ -87,8 +88,8 @@ pub enum Behind {
 /// The answer to a call.
 #[derive(Debug)]
 pub enum Outcome {
-    /// The value, or the kind of collection that the key holds instead.
-    Read(Result<Option<Version>, Collection>),
+    /// The value, or why a get cannot have it.
+    Read(Result<Option<Version>, Withheld>),
     Ran(Ran),
     /// A prepared transaction has blocked the write. Its id is given if it still holds the key.
     Held(Option<TransactionId>),
@@ -207,7 +208,7 @@ impl Call {
             return None;
         }
         let Some(operation) = &self.operation else {
-            self.outcome = Some(Outcome::Read(shown(register)));
+            self.outcome = Some(Outcome::Read(shown(register, paging)));
             return Some(false);
         };
         let only_recalls = self.checked.only_recalls && !self.is_read();
@@ -248,7 +249,7 @@ impl Call {
         }
         let result = match outcome {
             Outcome::Read(Ok(version)) => found(version, key_mark),
-            Outcome::Read(Err(collection)) => return Some(collection.reply(by)),
+            Outcome::Read(Err(withheld)) => return Some(withheld.reply(by)),
             Outcome::Held(holder) => return Some(DataReply::held(by, holder)),
             Outcome::Ran(Ran::Now(effect) | Ran::Before(effect)) => match effect.status {
                 _ if self.is_command => effect.into_result(key_mark),
@@ -375,11 +376,22 @@ pub fn read_local(
         register.expire(time);
     }
     let by = Provenance { answered: 1, ..checked.provenance(env.me(), env) };
-    let reply = match shown(&register) {
+    let pages = OwnPages::new(&mut env.replica.engine, checked.place.shard(), loaded);
+    let version = match register.kind == Kind::PagedString {
+        true => shown(
+            &register,
+            Some(Paging { key: &Key::copy_from_slice(key), page_cache: &PageCache::new(&pages) }),
+        ),
+        false => shown(&register, None),
+    };
+    let wanted = pages.into_wanted();
+    let reply = match version {
+        _ if !wanted.is_empty() => return Err(NotBegun::OnDisk(wanted)),
+        Err(Withheld::Unreadable) => return Err(Rejection::Unreadable { copies: 1 }.into()),
         Ok(version) => {
             DataReply { by, result: found(version, env.replica.key_marks(checked.place.keyspace).of(key)) }
         }
-        Err(collection) => collection.reply(by),
+        Err(withheld) => withheld.reply(by),
     };
     to.note(env, || About::key("get", checked.place.keyspace, key).answered(&reply));
     to.send(reply, env);
@@ -406,26 +418,36 @@ pub fn check_room(shard: Shard, env: &Env) -> Result<(), Rejection> {
     }
 }
 
-/// What a get learns of a collection, or of a string that is too long for its reply.
+/// Why a get has no value to show, although the key has one.
 #[derive(Debug)]
-pub struct Collection {
-    kind: Kind,
-    version: u64,
-    expiry: Option<WallMs>,
+pub enum Withheld {
+    /// The value is a collection, or a string that is too long for the reply.
+    Collection { kind: Kind, version: u64, expiry: Option<WallMs> },
+    /// The value is a string whose pages do not match its head.
+    Unreadable,
 }
 
-impl Collection {
+impl Withheld {
     fn reply(self, by: Provenance) -> DataReply {
-        DataReply::wrong_kind(by, (self.kind as u8, self.version, self.expiry))
+        match self {
+            Self::Collection { kind, version, expiry } => {
+                DataReply::wrong_kind(by, (kind as u8, version, expiry))
+            }
+            Self::Unreadable => {
+                DataReply { by, result: DataResult::Refused(Rejection::Unreadable { copies: 1 }.into()) }
+            }
+        }
     }
 }
 
-fn shown(register: &Register) -> Result<Option<Version>, Collection> {
-    if register.kind != Kind::String || register.value.as_ref().is_some_and(|it| it.len() > VALUE_BYTES_MAX) {
-        return Err(Collection { kind: register.kind, version: register.version, expiry: register.expiry });
+fn shown(register: &Register, paging: Option<Paging<'_>>) -> Result<Option<Version>, Withheld> {
+    let Register { kind, version, expiry, .. } = *register;
+    if register.has_collection() || register.length() > VALUE_BYTES_MAX {
+        return Err(Withheld::Collection { kind: kind.shown(), version, expiry });
     }
-    let (dot, stamp) = (Dot { actor: Actor::default(), seq: register.version }, Stamp(register.version));
-    Ok(register.value.clone().map(|value| Version { dot, stamp, expiry: register.expiry, value }))
+    let value = register.string_up_to(VALUE_BYTES_MAX, paging).map_err(|_| Withheld::Unreadable)?;
+    let (dot, stamp) = (Dot { actor: Actor::default(), seq: version }, Stamp(version));
+    Ok(value.map(|value| Version { dot, stamp, expiry, value }))
 }
 
 fn found(version: Option<Version>, key_mark: u32) -> DataResult {

@@ -19,6 +19,7 @@ use gtstore_engine::HashedKey;
 use gtstore_protocol::types::{Instant, Key, Shard};
 use gtstore_protocol::wire::client::{Action, Provenance, Rejection};
 use gtstore_protocol::wire::peer::{Led, PeerReply, Step, StepReply};
+use gtstore_values::commands::Kind;
 use gtstore_values::register::{Lock, Operation, Register};
 use slab::Slab;
 use std::collections::BTreeMap;
@@ -330,6 +331,7 @@ impl Work {
     pub fn may_use_pages(&self, register: &Register) -> bool {
         let is_redis = |action: &Action| matches!(action, Action::Redis { .. });
         match self {
+            Work::Call(_) | Work::Step(_) if register.kind == Kind::PagedString => true,
             Work::Call(call) => {
                 self.is_mirrored() || call.operation.as_ref().is_some_and(|it| is_redis(&it.command.action))
             }

@@ -67,8 +67,9 @@ fn apply(
     rules: &Rules,
     page_cache: &PageCache<'_>,
 ) -> Arc<Verdict> {
-    let mut trials: Vec<Trial> =
-        keys.iter().zip(&plan.parts).map(|(it, part)| it.register.test(part, rules)).collect();
+    let test =
+        |it: &Used<'_>, part| it.register.test(part, rules, Some(Paging { key: it.key(), page_cache }));
+    let mut trials: Vec<Trial> = keys.iter().zip(&plan.parts).map(|(it, part)| test(it, part)).collect();
     let (chosen, mut after) = (choose(trials.iter()), Vec::with_capacity(keys.len()));
     for ((used, part), trial) in keys.iter().zip(&plan.parts).zip(&mut trials) {
         let mut register = used.register.clone();

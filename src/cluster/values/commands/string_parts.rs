@@ -1,0 +1,134 @@
+//! What commands can do with a string, whether it is flat in its key's value or in pages (`docs/design/strings.md`).
+//!
+//! Each method is all or nothing.
+
+use super::view::{DAMAGED, Item, NOT_PORTABLE, View};
+use crate::limits::PAGED_STRING_WRITES_MAX;
+use crate::pages::{PageCache, PagedString, string_length};
+use crate::reply::Reply;
+use bytes::Bytes;
+use std::ops::Range;
+
+/// The work of changing one page, besides finding it and the bytes that change, in steps of about a nanosecond.
+const PATCH_STEPS: usize = 1000;
+
+impl<'a> View<'a> {
+    /// A whole string. Reading it may fail, so a caller that ignores [`Reply::WRONG_TYPE`] must still pass on the other
+    /// errors.
+    pub(super) fn string(&self, key: &[u8]) -> Result<Option<Bytes>, Reply> {
+        match self.string_head(key) {
+            Some(_) => self.string_part(key, 0..usize::MAX).map(Some),
+            None => Ok(self.flat_string(key)?.cloned()),
+        }
+    }
+
+    /// Several whole strings. All are read although one fails, so that one attempt asks for the pages of all.
+    pub(super) fn strings(&self, keys: &[Bytes]) -> Vec<Result<Option<Bytes>, Reply>> {
+        keys.iter().map(|key| self.string(key)).collect()
+    }
+
+    /// A string's length; `None` if the key is missing.
+    pub(super) fn string_len(&self, key: &[u8]) -> Result<Option<usize>, Reply> {
+        match self.string_head(key) {
+            Some(head) => string_length(head).ok_or(DAMAGED).map(Some),
+            None => Ok(self.flat_string(key)?.map(Bytes::len)),
+        }
+    }
+
+    /// A copy of the part of `range` that lies within a string. A slice of a flat string would keep all of it in
+    /// memory, and make its next change copy it.
+    pub(super) fn string_part(&self, key: &[u8], range: Range<usize>) -> Result<Bytes, Reply> {
+        let length = self.string_len(key)?.unwrap_or(0);
+        let range = range.start.min(length)..range.end.min(length);
+        let part = match self.paged_string(key)? {
+            Some(mut string) => self.work().reserve(0).and_then(|()| Ok(string.read(range)?))?,
+            None => {
+                self.flat_string(key)?.map(|flat| Bytes::copy_from_slice(&flat[range])).unwrap_or_default()
+            }
+        };
+        self.work().charge(part.len());
+        Ok(part)
+    }
+
+    /// Writes `part` at `offset` of a string, which is padded with zeros. Returns its new length.
+    pub(super) fn patch_string(&mut self, key: &Bytes, offset: usize, part: &[u8]) -> Result<usize, Reply> {
+        let had = self.string_len(key)?.unwrap_or(0);
+        let length = had.max(offset.saturating_add(part.len()));
+        self.check_size(length)?;
+        let head = match self.paged_string(key)? {
+            Some(mut string) if !self.is_written_often(key) => {
+                self.work().charge(PATCH_STEPS + part.len());
+                self.change_pages(|| string.write(offset, part))?;
+                Some(string.head())
+            }
+            Some(_) => return self.patch_as_flat(key, (offset, part), length).map(|()| length),
+            None => self.convert(key, (offset, part), length)?,
+        };
+        match head {
+            Some(head) => self.put(key, Some(Item::paged_string(head, self.expiry_ms(key)))),
+            None => self.patch_flat_string(key, offset, part)?,
+        }
+        Ok(length)
+    }
+
+    /// Whether changes that give a key's string this length may use pages, and so may fail.
+    pub(super) fn may_patch_pages(&self, key: &[u8], length: usize) -> bool {
+        self.string_head(key).is_some() || self.page_cache_to_convert(key, length).is_some()
+    }
+
+    /// A key's string, if it is in pages.
+    pub(super) fn paged_string(&self, key: &[u8]) -> Result<Option<PagedString<'a>>, Reply> {
+        let Some(head) = self.string_head(key) else { return Ok(None) };
+        let page_cache = self.page_cache().ok_or_else(|| self.note_over_limit(NOT_PORTABLE))?;
+        Ok(Some(PagedString::open(page_cache, key, head)?))
+    }
+
+    pub(super) fn string_head(&self, key: &[u8]) -> Option<&Bytes> {
+        self.item(key)?.string_head()
+    }
+
+    /// Writes a flat or missing string to pages, with a change. Returns the head, or `None` if the string stays flat.
+    fn convert(
+        &self,
+        key: &[u8],
+        (offset, part): (usize, &[u8]),
+        length: usize,
+    ) -> Result<Option<Bytes>, Reply> {
+        let flat = self.flat_string(key)?.map_or(&[][..], |flat| flat);
+        let (bytes, page_cache) = (flat.len() + part.len(), self.page_cache_to_convert(key, length));
+        let Some(page_cache) = page_cache.filter(|it| it.can_convert(key, bytes, self.value_bytes_max()))
+        else {
+            return Ok(None);
+        };
+        self.work().charge(bytes);
+        let converted = self.change_pages(|| {
+            let mut string = PagedString::build(page_cache, key, flat)?;
+            string.write(offset, part).map(|()| string.head())
+        });
+        Ok(converted.ok())
+    }
+
+    /// Turns a string in pages into a flat one of this length, with a change.
+    fn patch_as_flat(
+        &mut self,
+        key: &Bytes,
+        (offset, part): (usize, &[u8]),
+        length: usize,
+    ) -> Result<(), Reply> {
+        let mut value = Vec::from(self.string_part(key, 0..length)?);
+        self.work().charge(length - value.len());
+        value.resize(length, 0);
+        value[offset..][..part.len()].copy_from_slice(part);
+        self.delete_pages(key);
+        self.put(key, Some(Item::string(value.into(), self.expiry_ms(key))));
+        Ok(())
+    }
+
+    fn page_cache_to_convert(&self, key: &[u8], length: usize) -> Option<&'a PageCache<'a>> {
+        self.page_cache_for(key).filter(|it| it.is_for_string_of(length) && !self.is_written_often(key))
+    }
+
+    fn is_written_often(&self, key: &[u8]) -> bool {
+        self.writes_of(key) > PAGED_STRING_WRITES_MAX
+    }
+}
