@@ -129,6 +129,7 @@ pub const CATCHES: &[Catch] = &[
     bug(ListThroughLocks, Redis, 2, ""),
     bug(CutMulti, Redis, 1, ""),
     bug(KeepTrialPages, Redis, 2, ""),
+    bug(GetStringHead, Redis, 0, "bitmap...was read as"),
     bug(TrustOrphans, Redis, 0, ""),
     bug(WalkOnlyForDead, Redis, 0, ""),
     bug(ShortReceipt, Redis, 4, ""),

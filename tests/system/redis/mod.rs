@@ -22,4 +22,5 @@ mod sentinel;
 mod steps;
 mod stock;
 mod store;
+mod strings;
 pub mod tracking;

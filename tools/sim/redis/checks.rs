@@ -13,6 +13,7 @@
 //! - Every reply has the type that is expected for its command.
 
 use super::RedisReport;
+use super::bitmaps::Bitmaps;
 use super::streams::Streams;
 use super::workload::{LISTS, Op, TOKENS};
 use crate::Outcomes;
@@ -31,6 +32,7 @@ pub(super) struct Span {
 pub(super) struct Checks {
     report: RedisReport,
     pub(super) streams: Streams,
+    bitmaps: Bitmaps,
     /// For each pushed element: its list, or `None` for all lists; when the push ran; and its outcome.
     pushes: BTreeMap<u64, (Option<u64>, Span, Told)>,
     reads: Vec<(u64, Span, Vec<u64>)>,
@@ -76,6 +78,7 @@ impl Checks {
             (Op::Churn(_), Told::Reply(reply)) => is_intact(reply),
             (Op::Churn(_), _) => true,
             (Op::Stream(op), _) => self.streams.note(op, span, &told),
+            (&Op::Bitmap(op), _) => self.bitmaps.note(op, span, &told),
             (_, Told::Reply(reply)) if !is_of_its_kind(&op, reply) => false,
             (&Op::Push { list, element }, _) => {
                 self.pushes.insert(element, (list, span, told.clone())).is_none()
@@ -147,6 +150,7 @@ impl Checks {
                 self.report.broken.push(format!("list {list} was read as {seen:?} during {span:?}"));
             }
         }
+        self.report.broken.extend(self.bitmaps.faults());
         self.report
     }
 
@@ -204,8 +208,8 @@ impl Checks {
     }
 }
 
-/// Whether a reply is of the kind that its operation has. The operations on streams and sorted sets are judged
-/// elsewhere.
+/// Whether a reply is of the kind that its operation has. The operations on streams, bitmaps and sorted sets are
+/// judged elsewhere.
 fn is_of_its_kind(op: &Op, reply: &Reply) -> bool {
     match op {
         Op::Set(_) | Op::Link(_) | Op::Flush | Op::Watch(_) => *reply == Reply::OK,
@@ -217,7 +221,7 @@ fn is_of_its_kind(op: &Op, reply: &Reply) -> bool {
         Op::Push { list: None, .. } | Op::Read { .. } | Op::Deal | Op::Count | Op::Links(_) | Op::Keys => {
             matches!(reply, Reply::Array(_)) && is_intact(reply)
         }
-        Op::Spill { .. } | Op::Churn(_) | Op::Stream(_) => !matches!(reply, Reply::Error(_)),
+        Op::Spill { .. } | Op::Churn(_) | Op::Stream(_) | Op::Bitmap(_) => !matches!(reply, Reply::Error(_)),
     }
 }
 

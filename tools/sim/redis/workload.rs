@@ -4,6 +4,7 @@
 //! keys that one pipeline sets in a row. Each client also has a database of its own, whose keys it therefore knows. No
 //! key is written there twice.
 
+use super::bitmaps::{BITMAPS, BitmapOp};
 use super::scripts::script_of;
 use super::streams::StreamOp;
 use crate::resp;
@@ -39,9 +40,11 @@ pub(super) enum Op {
         source: u64,
         is_one_key: bool,
     },
-    /// Changes, replaces or removes a sorted set, in one command or in a MULTI. Only its stored pages are checked.
+    /// Changes, replaces or removes a sorted set or a string, in one command or in a MULTI. Only its stored pages are
+    /// checked.
     Churn(Vec<String>),
     Stream(StreamOp),
+    Bitmap(BitmapOp),
     /// Reads all lists of tokens in one MULTI.
     Count,
     /// Sets a new key to its number, in a pipeline that sets several.
@@ -99,8 +102,12 @@ impl Workload {
     pub(super) fn draw(&mut self, client: usize) -> VecDeque<Vec<Op>> {
         let (list, count) = (self.rng.below(LISTS), self.rng.range(1, 3));
         let one_by_one = |ops: &[Op]| ops.iter().map(|op| vec![op.clone()]).collect();
-        match self.rng.below(17) {
-            14.. => one_by_one(&[self.churn(), self.churn()]),
+        match self.rng.below(19) {
+            17.. => {
+                let ops = BitmapOp::draw(self.fresh(), &mut self.rng).into_iter().map(Op::Bitmap);
+                [ops.collect()].into()
+            }
+            14..17 => one_by_one(&[self.churn(), self.churn()]),
             12 | 13 => [self.chain(list)].into(),
             0..3 => {
                 let mut pipeline: Vec<Op> =
@@ -131,6 +138,7 @@ impl Workload {
     pub(super) fn last_looks(&self, clients: usize) -> Vec<(usize, Op)> {
         let links = (!self.links.is_empty()).then(|| Op::Links(self.links.clone()));
         let shared = (0..LISTS).map(|list| Op::Read { list }).chain([Op::Count]).chain(links);
+        let shared = shared.chain((0..BITMAPS).map(|bitmap| Op::Bitmap(BitmapOp::Read(bitmap))));
         shared.map(|op| (0, op)).chain((0..clients).map(|client| (client, Op::Keys))).collect()
     }
 
@@ -161,7 +169,9 @@ impl Workload {
         for _ in 0..1 + u64::from(rng.once_in(3)) {
             let key = format!("board{}", rng.below(3));
             let members: String = (0..6).map(|_| format!(" {} {}", rng.below(9), rng.below(30))).collect();
-            lines.push(match rng.below(12) {
+            lines.push(match rng.below(14) {
+                12 => format!("SETRANGE {key} {} text", rng.below(3000)),
+                13 => format!("APPEND {key} {}", "a".repeat(300)),
                 0 => format!("DEL {key}"),
                 1 => format!("SET {key} v"),
                 2 => format!("PEXPIRE {key} {}", rng.range(1, 3000)),
@@ -237,6 +247,7 @@ impl Op {
             }
             Op::Churn(lines) => return lines.clone(),
             Op::Stream(op) => return op.lines(),
+            Op::Bitmap(op) => return op.lines(),
             Op::Count => return (0..PILES).map(|pile| format!("LRANGE pile{pile} 0 -1")).collect(),
             Op::Link(link) => format!("SET {} {link}", key_of(*link)),
             Op::Peek(link) => format!("GET {}", key_of(*link)),

@@ -10,6 +10,7 @@ mod grammar;
 mod large;
 mod pair;
 mod streams;
+mod strings;
 
 use super::client::{Client, addr_of};
 use crate::common::cluster::Cluster;
