@@ -12,7 +12,7 @@
 //! |---|---|
 //! | `write`, `read`, `forget` | operations on one key |
 //! | `overwrite` | the fast path of a write |
-//! | `shards` | listing, hashing and dropping a shard |
+//! | `shards` | listing, searching, hashing and dropping a shard |
 //! | `pinned` | reading strong shards as they were, for a backup |
 //! | `changes/` | which keys have changed, for watches |
 //! | `commit`, `turn` | requests to the disk; its replies, and the turn's background work |
@@ -55,6 +55,7 @@ mod write;
 pub use changes::Name;
 pub use index::HashedKey;
 pub use index::census::FIRST_UNCOUNTED;
+pub use index::matching::{Met, Search};
 pub use index::outline::{CacheSlot, Kind, Location, Outline, Stored, StoredSibling};
 pub use index::prefetch::Prefetch;
 pub use index::recency::IdleKey;

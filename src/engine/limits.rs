@@ -1,6 +1,7 @@
 //! The limits and intervals of the storage engine, each with its reason.
 
 use gtstore_protocol::limits::{KEY_BYTES_MAX, PEER_BODY_BYTES_MAX};
+use std::ops::RangeInclusive;
 
 /// Longest key that the engine stores: a hint's key also contains the id of its target node.
 pub(crate) const STORED_KEY_BYTES_MAX: usize = KEY_BYTES_MAX + 4;
@@ -58,6 +59,14 @@ pub(crate) const POOL_BYTES_PER_TURN: usize = 4 << 20;
 /// shard drops the leaves again at half this number. With fewer keys they are computed on demand, which takes about a
 /// tenth of a millisecond.
 pub(crate) const LEAVES_KEYS_MIN: usize = 512;
+/// The sizes of shards, in keys, that are sorted to find a prefix. A smaller shard is walked about as fast as it is
+/// searched. A shard is sorted in one turn, so a larger one would hold the loop too long.
+pub(crate) const ORDER_KEYS: RangeInclusive<usize> = 64..=32_768;
+/// A shard's order is dropped once the handles that have come or gone are more than 1 divided by this number of them.
+pub(crate) const ORDER_TOUCHED_PARTS: usize = 8;
+/// The work after which a page of keys with a prefix ends, counted in the keys that a walk would pass over in that
+/// time: about a millisecond.
+pub(crate) const SEARCH_LOOKS_MAX: usize = 16_384;
 /// Defragmenting the values of memory-only keyspaces takes a pass over all keys. So a pass starts for their sake only
 /// if it can free more than the size of all index entries divided by this number. That is about one byte for each key
 /// that it visits.

@@ -1,5 +1,6 @@
 //! Operations on whole shards: listing their keys, reading their hash trees, dropping them.
 
+use super::index::matching::{Met, Search};
 use super::index::outline::{Outline, records_of};
 use super::index::tree::LEAVES;
 use super::limits::SWEEP_KEYS_PER_TURN;
@@ -19,10 +20,27 @@ impl Engine {
         self.index.names(shard, after)
     }
 
-    /// Like [`names`](Self::names), but starts after the position given as a hash tag and a key. An empty key sorts
-    /// before all keys with that tag.
-    pub fn names_after(&self, shard: Shard, after: (u32, &[u8])) -> impl Iterator<Item = &[u8]> {
-        self.index.names_after(shard, after)
+    /// The last key of a shard in index order.
+    #[must_use]
+    pub fn last_name(&self, shard: Shard) -> Option<&[u8]> {
+        self.index.last_name(shard)
+    }
+
+    /// Sorts a shard's keys, or brings their order up to date, so that [`matching`](Self::matching) need not walk it.
+    /// Sorting takes four bytes of memory for each key, and is done only if the index `may_grow`.
+    pub fn prepare_search(&mut self, shard: Shard, search: &mut Search<'_>, may_grow: bool) {
+        self.index.prepare(shard, search, may_grow, self.settings.planted);
+    }
+
+    /// A shard's keys with the search's prefix, in index order. They follow the position `after`, which is a hash tag
+    /// and a key. An empty key sorts before all keys with that tag.
+    pub fn matching<'a>(
+        &'a self,
+        shard: Shard,
+        after: (u32, &'a [u8]),
+        search: &'a mut Search<'_>,
+    ) -> impl Iterator<Item = Met<'a>> {
+        self.index.matching(shard, after, search)
     }
 
     /// The keys of a shard whose [tag](gtstore_protocol::ring::tag_of) is at least `tag`, each with its tag and its

@@ -503,6 +503,10 @@ mutants! {
     ListBeforeDurable,
     /// A locked key is listed by its old value, although the lock may hold a committed write.
     ListThroughLocks,
+    /// A key's index entry moves, and the sorted order by which its shard is searched for a prefix is not told.
+    MoveBehindOrder,
+    /// A shard in which all keys with a prefix are deleted is remembered as having no keys at all.
+    EmptiedByPrefix,
     /// A node forwards a request to the next owner when the leader is slow, although the leader is still up.
     LeaveSlowLeader,
     /// An owner takes over from a leader that it does not hear, although others do.

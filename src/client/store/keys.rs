@@ -36,7 +36,8 @@ pub struct Listing {
 }
 
 /// # Listing keys
-/// Keys are spread by their hash, so they come in no useful order, and a prefix does not shorten the scan.
+/// Keys are spread by their hash, so they come in no useful order. A prefix is looked up in each shard, so it costs
+/// far less than listing all keys.
 impl Store {
     /// The keys of this store's keyspace that begin with `prefix`, each once, in bounded memory.
     ///

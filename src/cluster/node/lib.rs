@@ -1,7 +1,7 @@
 //! The storage node: forwarder, coordinator and replica in one machine. It never touches a socket, a file or a clock.
 //!
 //! ```text
-//!             Node: dispatch, intake, membership, probing, status
+//!             Node: dispatch, intake, membership, probing, status, dump
 //!                  |              |                  |
 //!              requests     feed, channels        upkeep          may use all below (an Env), not each other
 //!    forward, write, read, strong   transfer, handoff, anti-entropy, reaping
@@ -21,6 +21,7 @@ mod channels;
 mod disk_wait;
 mod dispatch;
 mod drain;
+mod dump;
 mod env;
 mod faults;
 mod feed;

@@ -286,7 +286,7 @@ pub(crate) const DELETED_LOOK_MS: u64 = 250;
 pub(crate) const DELETED_SHARDS_PER_TURN: usize = 8;
 /// Keys of a deleted strong keyspace that one turn searches for open transactions: a fifth of a millisecond.
 pub(crate) const DRAINED_KEYS_PER_TURN: usize = 2000;
-/// Most keys that one page of a `dump` scans for a prefix: a fifth of a millisecond.
+/// Most keys with its prefix that one page of a `dump` meets, including the reserved ones that it leaves out.
 pub(crate) const DUMP_LOOKED_MAX: usize = 2000;
 /// Most bytes in one `dump` reply.
 pub(crate) const DUMP_BYTES_MAX: usize = 1 << 20;

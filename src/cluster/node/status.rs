@@ -6,24 +6,18 @@ use super::peers::RedisPort;
 use super::replica::{FIRST_SHELF, Owed};
 use super::view::Shared;
 use super::{DiskFigures, Node, StrongCounts};
-use crate::limits::{DUMP_BYTES_MAX, DUMP_KEY_BUFFER_BYTES, DUMP_LOOKED_MAX};
-use bytes::BytesMut;
-use gtstore_engine::{FIRST_UNCOUNTED, Kind, Outline};
-use gtstore_protocol::limits::DUMP_ENTRIES_MAX;
+use gtstore_engine::FIRST_UNCOUNTED;
 use gtstore_protocol::memory::MemoryFigures;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::tag_of;
 use gtstore_protocol::ring::{Copies, Level};
 use gtstore_protocol::types::{
-    Epoch, Health, Incarnation, Key, KeyspaceId, Lived, NodeId, Room, SectorId, Shard, WallMs,
+    Epoch, Health, Incarnation, KeyspaceId, Lived, NodeId, Room, SectorId, Shard, WallMs,
 };
 use gtstore_protocol::wire::client::{
-    ClientReply, ClusterStatus, ContactInfo, DumpEntry, Figures, HintStatus, NodeStatus, Rejection, cursor,
+    ClientReply, ClusterStatus, ContactInfo, Figures, HintStatus, NodeStatus,
 };
 use gtstore_protocol::wire::peer::Heartbeat;
-use gtstore_protocol::wire::peer::{Entry, Envelope};
 use gtstore_protocol::wire::{Backlog, Condition, KeyspaceUse, SelfReport, StorageUse, Vitals, client_table};
-use gtstore_values::register;
 
 const _: () = assert!(FIRST_SHELF.0.0 == FIRST_UNCOUNTED.0, "the engine must not count hints as keys");
 
@@ -378,106 +372,8 @@ impl Node {
         };
         self.env.replica.ledger.all().map(row).collect()
     }
-
-    /// One page of a keyspace's local keys, by sector and then in index order. It examines at most [`DUMP_LOOKED_MAX`]
-    /// keys, so that a rare prefix does not hold up other requests.
-    pub(super) fn dump(&self, keyspace: &str, prefix: &[u8], after: Option<(SectorId, Key)>) -> ClientReply {
-        let Some((id, _)) = self.table().and_then(|table| table.keyspace(keyspace)) else {
-            return ClientReply::Error(format!(
-                "there is no keyspace {keyspace:?}; see `gtstore keyspace list`"
-            ));
-        };
-        if self.env.base.doubts_name_of(id) {
-            return ClientReply::Error("this node has only just started; try again".to_owned());
-        }
-        if self.env.refuses_any(id) {
-            return ClientReply::Error(format!(
-                "keyspace {keyspace:?} cannot be listed: {}",
-                Rejection::MajorityLost
-            ));
-        }
-        let (from, from_tag, from_key) = after.map(cursor::position).unwrap_or_default();
-        let places = self.engine().places((id, from)).take_while(|place| place.0 == id);
-        let mut entries: Vec<DumpEntry> = Vec::new();
-        let wall = match id.is_strong() {
-            true => self.env.cluster_time().map_or(WallMs::DELETED, |time| time.earliest),
-            false => self.env.base.now.wall,
-        };
-        let (mut looked, mut bytes, mut next) = (0, 0, None);
-        // The keys share buffers: in a large heap, many small allocations lie far apart and miss the cache.
-        let mut keys = BytesMut::with_capacity(DUMP_KEY_BUFFER_BYTES);
-        'places: for place in places {
-            let after = if place.1 == from { (from_tag, &from_key[..]) } else { (0, &[][..]) };
-            for key in self.engine().names_after(place, after) {
-                let is_listed = key.starts_with(prefix) && !(id.is_strong() && register::is_reserved(key));
-                if let Some(outline) = is_listed.then(|| self.engine().outline(place, key)).flatten() {
-                    keys.extend_from_slice(key);
-                    let entry = dump_entry(place, keys.split().freeze(), &outline, wall);
-                    bytes += key.len() + entry.siblings.len() * 28;
-                    entries.push(entry);
-                }
-                looked += 1;
-                if looked >= DUMP_LOOKED_MAX || entries.len() >= DUMP_ENTRIES_MAX || bytes > DUMP_BYTES_MAX {
-                    next = Some((place.1, Key::copy_from_slice(key)));
-                    break 'places;
-                }
-            }
-        }
-        let unmerged = self.env.replica.frames.unmerged(id).filter(|entry| {
-            let at = position_of(entry.sector, entry.key);
-            let is_on_page = (from, from_tag, &from_key[..]) < at
-                && next.as_ref().is_none_or(|(sector, key)| at <= position_of(*sector, key));
-            is_on_page && entry.key.starts_with(prefix) && !register::is_reserved(entry.key)
-        });
-        let unmerged = unmerged.filter(|_| !self.env.is_planted(Mutant::ListWithoutFrames));
-        let listed = entries.len();
-        entries.splice(0..0, unmerged.filter_map(held_entry));
-        if entries.len() > listed {
-            entries.sort_by(|a, b| position_of(a.sector, &a.key).cmp(&position_of(b.sector, &b.key)));
-            entries.dedup_by(|later, first| later.key == first.key);
-            // The entries from unapplied proposals may have made the page too long. Cut it back, and continue the next
-            // page at the cut.
-            if let Some(last) =
-                entries.get(listed.max(DUMP_ENTRIES_MAX / 8) - 1).filter(|_| entries.len() > listed)
-            {
-                next = Some((last.sector, last.key.clone()));
-                entries.truncate(listed.max(DUMP_ENTRIES_MAX / 8));
-            }
-        }
-        ClientReply::Dump { entries, next }
-    }
-}
-
-fn position_of(sector: SectorId, key: &[u8]) -> (SectorId, u32, &[u8]) {
-    (sector, tag_of(key), key)
-}
-
-/// The dump entry for a value in a held frame, which may have been acknowledged. A delete in a held frame hides
-/// nothing, because it may never be chosen.
-fn held_entry(Entry { sector, ballot, key, envelope }: Entry<'_>) -> Option<DumpEntry> {
-    let Envelope { stamp, bytes, .. } = envelope.filter(|envelope| !envelope.is_tombstone())?;
-    let length = Envelope::listed_bytes(stamp, bytes.len() as u32);
-    Some(DumpEntry {
-        sector,
-        key: Key::copy_from_slice(key),
-        siblings: vec![(ballot.dot(), stamp, Some(length))],
-    })
 }
 
 fn not_joined() -> ClientReply {
     ClientReply::Error("this node has not joined a cluster yet; try again".to_owned())
-}
-
-fn dump_entry((keyspace, sector): Shard, key: Key, outline: &Outline, wall: WallMs) -> DumpEntry {
-    let siblings = outline.siblings().iter().map(|sibling| {
-        let length = match sibling.content.kind {
-            // An expired value is shown as deleted.
-            Kind::Value(_) if sibling.has_expired(wall) => None,
-            Kind::Value(bytes) if keyspace.is_strong() => Some(Envelope::listed_bytes(sibling.stamp, bytes)),
-            Kind::Value(bytes) => Some(bytes),
-            Kind::Tombstone | Kind::Emptied => None,
-        };
-        (sibling.dot, sibling.stamp, length)
-    });
-    DumpEntry { sector, key, siblings: siblings.collect() }
 }

@@ -8,7 +8,6 @@ mod ring;
 pub use ring::Name;
 
 use crate::Engine;
-use crate::index::outline::Outline;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, KeyspaceId, Shard};
 use ring::Ring;
@@ -73,20 +72,11 @@ impl Engine {
     }
 
     /// Whether every change of a keyspace from this log position on can still be found by
-    /// [`stored_keys`](Self::stored_keys) and [`valueless_keys`](Self::valueless_keys).
+    /// the locations of the stored values, and by [`valueless_keys`](Self::valueless_keys).
     #[must_use]
     pub fn has_traces(&self, keyspace: KeyspaceId, log: u64) -> bool {
         let Changes { untraced, untraced_at_start, .. } = &self.changes;
         log >= *untraced_at_start && untraced.get(&keyspace).is_none_or(|&below| log >= below)
-    }
-
-    /// A shard's keys after the key `after`, each with the log position of its latest value.
-    pub fn stored_keys(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = (Key, u64)> {
-        let latest = |outline: &Outline| {
-            let locations = outline.siblings().iter().map(|sibling| sibling.content.location);
-            locations.map(|location| location.map_or(u64::MAX, |it| it.position)).max().unwrap_or(0)
-        };
-        self.walk(shard, after).map(move |(key, outline)| (key, latest(&outline)))
     }
 
     /// A shard's keys after the key `after` whose latest record has no value, each with that record's log position.

@@ -53,9 +53,11 @@ impl Index {
             && let Some(from) = self.defragmenting.take()
         {
             let Some(shard) = self.places(from.shard).next() else { break };
-            let Self { shelves, arena, cache, .. } = self;
+            let Self { shelves, shelf_bytes, arena, cache, .. } = self;
             let shelf = shelf_mut(shelves, shard);
+            *shelf_bytes -= shelf.footprint();
             self.defragmenting = from.advance(shard, shelf, &mut looks, |it| relocate(it, arena, cache));
+            *shelf_bytes += shelf.footprint();
         }
         self.arena.release();
     }

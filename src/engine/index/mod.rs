@@ -13,6 +13,8 @@ mod entry;
 mod expiry;
 #[cfg(test)]
 mod footprint;
+pub(super) mod matching;
+mod order;
 pub(super) mod outline;
 pub(super) mod pins;
 pub(super) mod pool;
@@ -86,7 +88,7 @@ impl Spot {
 pub(super) struct Index {
     /// Each shard's hash table, by keyspace and then by sector number.
     shelves: BTreeMap<KeyspaceId, Vec<Shelf>>,
-    /// The memory of all hash tables, including those in `dropped`.
+    /// The memory of all hash tables and their orders, including those in `dropped`.
     shelf_bytes: usize,
     arena: Arena,
     defragmenting: Option<defragment::Cursor>,
@@ -256,11 +258,13 @@ impl Index {
         let new = new?;
         match spot.at {
             Ok(_) if spot.handle == Some(new) => {}
-            Ok(at) => shelf_mut(&mut self.shelves, spot.shard).replace_at(at, spot.tag, new),
-            Err(at) => {
+            place => {
                 let shelf = shelf_mut(&mut self.shelves, spot.shard);
                 self.shelf_bytes -= shelf.footprint();
-                shelf.insert_at(at, spot.tag, new);
+                match place {
+                    Ok(at) => shelf.replace_at(at, spot.tag, new),
+                    Err(at) => shelf.insert_at(at, spot.tag, new),
+                }
                 self.shelf_bytes += shelf.footprint();
             }
         }
@@ -347,11 +351,6 @@ impl Index {
         self.entries(shard, after).map(|entry| entry.key())
     }
 
-    /// Like [`names`](Self::names), but starts after the position given as a hash tag and a key.
-    pub(super) fn names_after(&self, shard: Shard, after: (u32, &[u8])) -> impl Iterator<Item = &[u8]> {
-        self.entries_after(shard, after).map(|entry| entry.key())
-    }
-
     /// The keys of a shard whose hash tag is at least `tag`, in index order, each with its tag and outline.
     pub(super) fn walk_from(&self, shard: Shard, tag: u32) -> impl Iterator<Item = (u32, &[u8], Outline)> {
         let handles = self.shelf(shard).map(|shelf| self.read_ahead(shelf.after(tag, |_| Ordering::Greater)));
@@ -392,10 +391,7 @@ impl Index {
 
     fn entries(&self, shard: Shard, after: Option<&Key>) -> impl Iterator<Item = Entry<'_>> {
         // Tag 0 with an empty key sorts before every key.
-        self.entries_after(shard, after.map_or((0, &b""[..]), |key| (tag_of(key), key)))
-    }
-
-    fn entries_after(&self, shard: Shard, (tag, key): (u32, &[u8])) -> impl Iterator<Item = Entry<'_>> {
+        let (tag, key) = after.map_or((0, &b""[..]), |key| (tag_of(key), key));
         let arena = &self.arena;
         let handles = self.shelf(shard).into_iter().flat_map(move |shelf| {
             self.read_ahead(shelf.after(tag, move |handle| Entry::new(arena.get(handle)).key().cmp(key)))
@@ -570,7 +566,7 @@ impl Index {
         self.census.counts()
     }
 
-    /// The bytes of memory that cannot be evicted: the hash tables, the entries and the memory-only values.
+    /// The bytes of memory that cannot be evicted: hash tables, orders, entries and memory-only values.
     pub(super) fn resident_bytes(&self) -> usize {
         self.shelf_bytes + self.arena.bytes() + self.census.bytes() + self.cache.pinned_bytes()
     }

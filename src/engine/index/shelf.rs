@@ -9,6 +9,7 @@
 
 use super::arena::Handle;
 use super::expiry::Horizon;
+use super::order::Order;
 use super::tree::{LEAVES, Tree};
 use super::weight::Weight;
 use crate::limits::LEAVES_KEYS_MIN;
@@ -36,6 +37,8 @@ pub struct Shelf {
     pub(super) weight: Weight,
     /// Which values `weight` treats as expired.
     pub(super) horizon: Horizon,
+    /// The handles in the order of their keys, once the shard has been searched for a prefix.
+    pub(super) order: Order,
 }
 
 impl Shelf {
@@ -78,6 +81,7 @@ impl Shelf {
     /// Updates a key's handle after its entry has moved.
     pub fn replace_at(&mut self, spot: usize, tag: u32, handle: Handle) {
         if let Some(slot) = self.slots.get_mut(spot) {
+            self.order.note_move(handle_of(*slot), handle);
             *slot = slot_of(tag, handle);
         }
     }
@@ -93,7 +97,9 @@ impl Shelf {
         let end = self.slots.len().min(from + *looks);
         *looks -= end.saturating_sub(from);
         for slot in self.slots.get_mut(from..end)?.iter_mut().filter(|slot| **slot != EMPTY) {
-            *slot = slot_of(tag_in(*slot), relocate(handle_of(*slot)));
+            let handle = relocate(handle_of(*slot));
+            self.order.note_move(handle_of(*slot), handle);
+            *slot = slot_of(tag_in(*slot), handle);
         }
         (end < self.slots.len()).then_some(end)
     }
@@ -106,6 +112,7 @@ impl Shelf {
             *slot = slot_of(tag, handle);
         }
         self.len += 1;
+        self.order.touch(handle);
         // Grow above 85 % load, where probe sequences get long.
         if self.len * 20 > self.homes * 17 {
             self.rebuild((self.homes + self.homes / 3).max(HOMES_MIN).max(self.len + 1));
@@ -124,6 +131,7 @@ impl Shelf {
             *slot = EMPTY;
         }
         self.len -= 1;
+        self.order.touch(handle);
         if self.len < LEAVES_KEYS_MIN / 2 {
             self.tree.set_leaves(None);
         }
@@ -163,6 +171,18 @@ impl Shelf {
         walk(self.slots.get(from..).unwrap_or_default())
     }
 
+    /// Whether a key with this tag has this handle.
+    #[must_use]
+    pub fn has(&self, tag: u32, handle: Handle) -> bool {
+        self.place_of(tag, handle).is_some()
+    }
+
+    /// The handle of the last key.
+    #[must_use]
+    pub fn last(&self) -> Option<Handle> {
+        self.slots.iter().rfind(|&&slot| slot != EMPTY).map(|&slot| handle_of(slot))
+    }
+
     /// The number of keys.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -181,13 +201,14 @@ impl Shelf {
         self.slots.capacity() * size_of::<u64>()
     }
 
-    /// Like [`bytes`](Self::bytes), with the fixed cost of a shard that has keys, and its hash tree.
+    /// Like [`bytes`](Self::bytes), with the fixed cost of a shard that has keys, its hash tree and its order.
     #[must_use]
     pub fn footprint(&self) -> usize {
         match self.bytes() {
             0 => 0,
             bytes => {
-                bytes + size_of::<Self>() + usize::from(self.tree.has_leaves()) * size_of::<[u64; LEAVES]>()
+                let leaves = usize::from(self.tree.has_leaves()) * size_of::<[u64; LEAVES]>();
+                bytes + size_of::<Self>() + leaves + self.order.bytes()
             }
         }
     }

@@ -2,6 +2,7 @@
 
 mod memory;
 mod model;
+mod prefixes;
 mod purge;
 mod slices;
 

@@ -25,8 +25,8 @@ const KEYS_MAX: u32 = 1000;
 /// After this many rounds of scans at the nodes, a request that has found some keys returns them with a cursor,
 /// although its page is not full.
 const ROUNDS_MAX: u16 = 20;
-/// Most rounds while no key has been found; [`IN_VAIN_MS`] limits the time in that case. Each round scans
-/// `DUMP_LOOKED_MAX` keys per node.
+/// Most rounds while no key has been found; [`IN_VAIN_MS`] limits the time in that case. Each round takes
+/// about a millisecond at each node.
 const ROUNDS_IN_VAIN_MAX: u16 = 1000;
 const IN_VAIN_MS: u64 = 2000;
 /// Values of the counter in a strong key's timestamp that prove the key to be a string, so that its listed size is

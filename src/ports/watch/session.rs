@@ -297,7 +297,7 @@ impl Session {
             let request = turn.next_request();
             self.listing = Listing::Asked(from, request);
             let scan = Scan { keyspace: self.keyspace, from, count: SCAN_KEYS_MAX, with_expired: false };
-            turn.ask(LocalRequest::Scan(request, scan));
+            turn.ask(LocalRequest::Scan(request, scan, self.subject.keys.bytes.clone()));
         }
     }
 

@@ -77,7 +77,7 @@ impl Watcher {
                     &Names::Page { keys: Vec::new(), next, has_more: false },
                 );
             }
-            LocalRequest::Scan(id, _) => {
+            LocalRequest::Scan(id, ..) => {
                 let keys =
                     self.stored.iter().map(|key| ListedKey { key: key.clone(), is_sure: true }).collect();
                 self.watches.on_page(self.now.mono, id, Ok(KeyPage { keys, next: None }));

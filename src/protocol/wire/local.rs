@@ -16,8 +16,8 @@ pub const UNAWAITED: RequestId = RequestId(u32::MAX as u64);
 pub enum LocalRequest {
     /// Reads and writes, each with the default timeout.
     Data(Vec<(RequestId, DataRequest)>),
-    /// Get a page of the keys that the cluster holds.
-    Scan(RequestId, Scan),
+    /// Get a page of the cluster's keys with a prefix. Below level 11 the page has the other keys too.
+    Scan(RequestId, Scan, Key),
     /// Pub/sub operations, to be carried out in order.
     Channels(Vec<ChannelOrder>),
     /// Ask a node for the names of the keys that have changed there. No reply comes if the link to that node breaks.

@@ -15,6 +15,7 @@ mod memory;
 mod moving;
 mod notifications;
 mod placement;
+mod prefixes;
 pub mod pubsub;
 mod refusals;
 mod scripts;

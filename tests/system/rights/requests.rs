@@ -133,7 +133,8 @@ fn a_listing_by_prefix_has_all_its_keys_and_its_cursors_name_no_other() {
     let mut closed = Closed::new();
     let token = closed.user("ann", &["read default/ann:*"]);
     let own: BTreeSet<String> = (0..100).map(|at| format!("ann:{at}")).collect();
-    let all = own.iter().cloned().chain((0..5000).map(|at| format!("hidden:{at}")));
+    // The others' keys share a sector that is too large to sort, so that every listing takes several pages.
+    let all = own.iter().cloned().chain((0..34_000).map(|at| format!("{{hidden}}:{at}")));
     assert!(closed.cluster.store().put_many(all.map(|key| (key, "x"))).iter().all(Result::is_ok));
 
     let (mut native, mut after, mut listed, mut pages) = (closed.native(&token), None, Vec::new(), 0);

@@ -189,6 +189,7 @@ family!(PeerRequest {
     Steps,
     Wait,
     Scan,
+    ScanPrefix,
     ConfirmArrival,
     OfferCopies,
     AskTime,

@@ -178,6 +178,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::ConfirmArrival(vec![place()])),
         ("", PeerRequest::OfferCopies { roots: vec![(place(), 7)], enforced: Fence(8) }),
         ("", PeerRequest::Scan { epoch: Epoch(94), scan: scan(), with_dead: true }),
+        ("", PeerRequest::ScanPrefix { epoch: Epoch(94), scan: scan(), with_dead: true, prefix: key() }),
         ("", PeerRequest::AskTime(Instant(90))),
         ("", PeerRequest::FetchTable),
         ("", PeerRequest::PushTable(Bytes::from_static(b"a table"))),

@@ -267,6 +267,7 @@ impl World {
             | PeerRequest::Steps(_)
             | PeerRequest::Wait(_)
             | PeerRequest::Scan { .. }
+            | PeerRequest::ScanPrefix { .. }
             | PeerRequest::ConfirmArrival(_)
             | PeerRequest::OfferCopies { .. }
             | PeerRequest::Usage { .. }

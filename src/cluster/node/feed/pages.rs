@@ -4,10 +4,11 @@
 use crate::env::Env;
 use crate::limits::FEED_LOOKED_MAX;
 use crate::replica::Replica;
+use gtstore_engine::{Met, Outline, Search};
 use gtstore_protocol::limits::watch::NAMES_MAX;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::Durability;
-use gtstore_protocol::types::{Incarnation, Key, Lived, SectorId};
+use gtstore_protocol::ring::{Durability, tag_of};
+use gtstore_protocol::types::{Incarnation, Key, Lived, SectorId, Shard};
 use gtstore_protocol::wire::peer::{Bookmark, Names, Poll, Since, Walk};
 use gtstore_values::register::is_reserved;
 
@@ -33,7 +34,7 @@ impl Pages {
         }
     }
 
-    pub(super) fn page(&mut self, poll: &Poll, env: &Env) -> Names {
+    pub(super) fn page(&mut self, poll: &Poll, env: &mut Env) -> Names {
         let (engine, end) = (&env.replica.engine, self.end(env));
         let log = match &poll.since {
             Since::Now => {
@@ -110,21 +111,26 @@ fn can_walk(poll: &Poll, log: u64, env: &Env) -> bool {
 
 /// The next page of a scan of the index for changed keys. Keys that change during the scan are found afterwards in the
 /// engine's ring buffer of recent changes.
-fn walk_on(poll: &Poll, mut walk: Walk, env: &Env) -> Names {
-    let engine = &env.replica.engine;
+fn walk_on(poll: &Poll, mut walk: Walk, env: &mut Env) -> Names {
     if !can_walk(poll, walk.log, env) {
         return Names::Gap;
     }
-    let (mut keys, mut left) = (Vec::new(), NAMES_MAX);
+    let (mut keys, mut left, mut search) = (Vec::new(), NAMES_MAX, Search::new(&poll.keys.bytes, NAMES_MAX));
     let sectors = env.table().map_or(0, |table| table.sectors.len());
     while usize::from(walk.sector.0) < sectors {
+        if search.is_spent() {
+            return Names::Page { keys, next: Since::Walk(walk), has_more: true };
+        }
         let (shard, after) = ((poll.keyspace, walk.sector), walk.after.take());
         let found: Vec<(Key, u64)> = match walk.is_valueless {
-            false => engine.stored_keys(shard, after.as_ref()).take(left).collect(),
+            false => {
+                env.replica.prepare_search(shard, &mut search);
+                stored_keys(shard, after.as_deref(), &mut search, &mut left, env)
+            }
             true if env.is_planted(Mutant::WalkWithoutForgotten) => Vec::new(),
-            true => engine.valueless_keys(shard, after.as_ref()).take(left).collect(),
+            true => env.replica.engine.valueless_keys(shard, after.as_ref()).take(left).collect(),
         };
-        left -= found.len();
+        left = left.saturating_sub(found.len());
         walk.after = found.last().filter(|_| left == 0).map(|(key, _)| key.clone());
         let changed = found.into_iter().filter(|(key, log)| *log >= walk.log && is_wanted(poll, key));
         keys.extend(changed.map(|(key, _)| key));
@@ -135,4 +141,28 @@ fn walk_on(poll: &Poll, mut walk: Walk, env: &Env) -> Names {
         walk.is_valueless = !walk.is_valueless;
     }
     Names::Page { keys, next: Since::Bookmark(walk.then), has_more: true }
+}
+
+/// Up to `left` of a shard's keys with the search's prefix, each with the log position of its latest value. If the
+/// search ends the page sooner, `left` becomes 0, and the last key is the one without the prefix at which it has ended.
+fn stored_keys(
+    shard: Shard,
+    after: Option<&[u8]>,
+    search: &mut Search<'_>,
+    left: &mut usize,
+    env: &Env,
+) -> Vec<(Key, u64)> {
+    let latest = |outline: &Outline| {
+        let locations = outline.siblings().iter().map(|sibling| sibling.content.location);
+        locations.map(|location| location.map_or(u64::MAX, |it| it.position)).max().unwrap_or(0)
+    };
+    let (after, mut found) = (after.map_or((0, &b""[..]), |key| (tag_of(key), key)), Vec::new());
+    for Met { key, outline, .. } in env.replica.engine.matching(shard, after, search).take(*left) {
+        found.push((Key::copy_from_slice(key), outline.as_ref().map_or(0, latest)));
+        if outline.is_none() {
+            *left = 0;
+            break;
+        }
+    }
+    found
 }

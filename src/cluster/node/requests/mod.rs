@@ -274,10 +274,10 @@ impl Requests {
     }
 
     /// Begins to gather a page of keys.
-    pub fn begin_scan(&mut self, request: RequestId, scan: Scan, env: &mut Env) {
-        let epoch = env.serving_table().map(|table| table.epoch);
-        match if self.is_full(env) { Err(Rejection::Overloaded) } else { epoch } {
-            Ok(epoch) => self.start(Row::Scan(Box::new(Gather::new(request, scan, epoch))), env),
+    pub fn begin_scan(&mut self, request: RequestId, scan: Scan, prefix: bytes::Bytes, env: &mut Env) {
+        let gather = env.serving_table().map(|table| Gather::new(request, scan, prefix, table));
+        match if self.is_full(env) { Err(Rejection::Overloaded) } else { gather } {
+            Ok(gather) => self.start(Row::Scan(Box::new(gather)), env),
             Err(reason) => env.base.out.push(Output::Page { request, page: Err(reason) }),
         }
     }

@@ -46,6 +46,8 @@ pub(super) enum What {
     },
     Scan {
         from: Position,
+        /// The page may leave out the keys that do not begin with this.
+        prefix: Key,
         count: u16,
         with_expired: bool,
     },

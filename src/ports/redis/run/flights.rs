@@ -288,8 +288,9 @@ impl Flights {
             What::Get { is_of_one_copy } => {
                 return Some((id, DataRequest::Get { terms: terms(is_of_one_copy.into()) }));
             }
-            What::Scan { from, count, with_expired } => {
-                self.others.push_back(LocalRequest::Scan(id, Scan { keyspace, from, count, with_expired }));
+            What::Scan { from, ref prefix, count, with_expired } => {
+                let scan = Scan { keyspace, from, count, with_expired };
+                self.others.push_back(LocalRequest::Scan(id, scan, prefix.clone()));
                 return None;
             }
             What::Flush => {

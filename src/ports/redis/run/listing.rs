@@ -66,6 +66,16 @@ enum Goal {
     },
 }
 
+impl Goal {
+    fn pattern(&self) -> Option<&Bytes> {
+        match self {
+            Self::Scan(scan) => scan.pattern.as_ref(),
+            Self::Keys(pattern) => Some(pattern),
+            Self::Size | Self::Random { .. } | Self::Flush { .. } => None,
+        }
+    }
+}
+
 #[derive(Debug)]
 enum Stage {
     New,
@@ -190,7 +200,8 @@ impl Listing {
             Goal::Random { .. } => CANDIDATES,
             Goal::Keys(_) | Goal::Size | Goal::Flush { .. } => SCAN_KEYS_MAX,
         };
-        let what = What::Scan { from, count, with_expired: matches!(self.goal, Goal::Flush { .. }) };
+        let prefix = self.goal.pattern().map(|it| it.slice_ref(glob::plain_prefix(it))).unwrap_or_default();
+        let what = What::Scan { from, prefix, count, with_expired: matches!(self.goal, Goal::Flush { .. }) };
         self.stage = Stage::Paging;
         Next::Ask(vec![Ask { database: self.database.clone(), key: Key::new(), what }])
     }
@@ -233,11 +244,8 @@ impl Listing {
         mut unsure: Vec<Key>,
         cx: &TaskContext<'_>,
     ) -> Result<Next, Reply> {
-        let (pattern, needs_kind) = match &self.goal {
-            Goal::Scan(scan) => (scan.pattern.clone(), scan.kind.is_some()),
-            Goal::Keys(pattern) => (Some(pattern.clone()), false),
-            Goal::Size | Goal::Random { .. } | Goal::Flush { .. } => (None, false),
-        };
+        let pattern = self.goal.pattern().cloned();
+        let needs_kind = matches!(&self.goal, Goal::Scan(scan) if scan.kind.is_some());
         let mut steps = 0;
         while let Some(listed) = rest.next() {
             steps += listed.key.len() * pattern.as_ref().map_or(0, Bytes::len);

@@ -72,6 +72,7 @@ messages! {
         0xd6 => Post(post),
         0xd7 => Usage { keyspace, share, read: List<READS_TOLD_MAX> },
         0xfa => Busy { owners: List<MEMBERS_MAX>, ms },
+        0xfb => ScanPrefix { epoch, scan, with_dead, prefix: OneKey },
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),

@@ -289,6 +289,8 @@ pub enum PeerRequest {
         /// List deleted and expired keys, too.
         with_dead: bool,
     },
+    /// Like [`Scan`](Self::Scan), for the keys with a prefix. It needs level 11.
+    ScanPrefix { epoch: Epoch, scan: Scan, with_dead: bool, prefix: Key },
     /// Exchange the known heartbeats.
     Gossip {
         /// The latest known heartbeat of each node.

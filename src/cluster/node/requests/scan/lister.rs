@@ -3,7 +3,7 @@
 use crate::env::Env;
 use crate::limits::SLOT_LOOKED_MAX;
 use gtstore_engine::shard_map::ShardMap;
-use gtstore_engine::{Kind, Outline};
+use gtstore_engine::{Kind, Met, Outline, Search};
 use gtstore_protocol::limits::{SCAN_KEYS_MAX, SCAN_LOOKED_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table, hash_slot, sector_of_slot, tag_of};
@@ -37,44 +37,60 @@ enum State {
 struct Filling {
     scan: Scan,
     with_dead: bool,
+    /// The page ends once it has this many keys that may have a value.
+    count: usize,
+    now: Option<WallMs>,
+    durable_end: u64,
     page: CopyPage,
-    /// The number of keys that were walked. `found` counts those that may have a value.
+    /// The number of keys with the prefix that were met. `found` counts those that may have a value.
     looked: usize,
     found: usize,
 }
 
 impl Lister {
-    /// A page of this node's keys.
+    /// A page of this node's keys with a prefix.
     pub fn list(
         &mut self,
         epoch: Epoch,
         scan: Scan,
         with_dead: bool,
-        env: &Env,
+        prefix: &[u8],
+        env: &mut Env,
     ) -> Result<CopyPage, Refusal> {
-        let (view, engine) = (&env.base.view, &env.replica.engine);
-        let Some(table) = view.table().filter(|table| table.epoch >= epoch) else {
-            return Err(Refusal::Behind(view.epoch()));
+        let Some(table) = env.base.view.table().filter(|table| table.epoch >= epoch).cloned() else {
+            return Err(Refusal::Behind(env.base.view.epoch()));
         };
         if table.epoch > epoch || !table.keyspaces.contains_key(&scan.keyspace) {
             return Err(Refusal::Stale(table.epoch));
         }
-        let mut filling = Filling { scan, with_dead, page: CopyPage::default(), looked: 0, found: 0 };
-        for shard in owned((scan.keyspace, scan.from.sector), env) {
+        let mut filling = Filling::new(scan, with_dead, env);
+        let (mut search, copies) = (Search::new(prefix, filling.count), table.copies_of(scan.keyspace));
+        for sector in table.sector_ids().skip(scan.from.sector.0.into()) {
+            let (shard, engine) = ((scan.keyspace, sector), &env.replica.engine);
+            if !env.base.view.route(shard, copies).is_owner {
+                continue;
+            }
             let root = engine.tree_root(shard);
-            if env.replica.withholds(shard) || engine.votes(shard).is_learner {
-                filling.page.doubted.push(shard.1);
-            } else if !with_dead && self.emptied.get(&shard) == Some(&root) {
+            if search.is_spent() {
+                filling.page.next = Some(Position { sector, tag: 0 });
+            } else if env.replica.withholds(shard) || engine.votes(shard).is_learner {
+                filling.page.doubted.push(sector);
+            } else if prefix.is_empty() && !with_dead && self.emptied.get(&shard) == Some(&root) {
                 filling.push_digest(shard, root, env);
-            } else if filling.add(shard, root, env) {
-                *self.emptied.slot(shard) = Some(root);
+            } else {
+                env.replica.prepare_search(shard, &mut search);
+                // A page with a prefix has not seen the shard's other keys.
+                let is_whole = prefix.is_empty() || env.is_planted(Mutant::EmptiedByPrefix);
+                if filling.add(shard, root, &mut search, env) && is_whole {
+                    *self.emptied.slot(shard) = Some(root);
+                }
             }
             if filling.page.next.is_some() {
                 break;
             }
         }
         if !env.is_planted(Mutant::ListWithoutFrames) {
-            filling.add_unmerged(table, env);
+            filling.add_unmerged(&table, prefix, env);
         }
         Ok(filling.page)
     }
@@ -86,18 +102,32 @@ impl Lister {
 }
 
 impl Filling {
-    /// Adds a shard's keys until the page is full. Returns whether the shard has tombstones, and no other keys.
-    fn add(&mut self, shard: Shard, root: u64, env: &Env) -> bool {
+    fn new(scan: Scan, with_dead: bool, env: &Env) -> Self {
+        Self {
+            scan,
+            with_dead,
+            count: scan.count.clamp(1, SCAN_KEYS_MAX).into(),
+            now: time_of(scan.keyspace, env),
+            durable_end: durable_end(scan.keyspace, env),
+            page: CopyPage::default(),
+            looked: 0,
+            found: 0,
+        }
+    }
+
+    /// Adds a shard's keys until the page is full. Returns whether the search has found tombstones in all of the shard,
+    /// and no other keys.
+    fn add(&mut self, shard: Shard, root: u64, search: &mut Search<'_>, env: &Env) -> bool {
         let first = if shard.1 == self.scan.from.sector { self.scan.from.tag } else { 0 };
-        let (count, now) = (usize::from(self.scan.count.clamp(1, SCAN_KEYS_MAX)), time_of(shard.0, env));
+        let Self { count, now, durable_end, .. } = *self;
         let (mut last, mut is_empty, mut is_abridged) = (None, first == 0, false);
-        let durable_end = durable_end(shard.0, env);
-        for (tag, key, outline) in env.replica.engine.walk_from(shard, first) {
+        for Met { tag, key, outline } in env.replica.engine.matching(shard, (first, b""), search) {
             // A cursor cannot point between keys with the same hash, so the page keeps room to finish such a group.
-            if (self.found >= count || self.looked >= SCAN_LOOKED_MAX - SAME_TAG_KEYS) && last != Some(tag) {
+            let has_room = self.found < count && self.looked < SCAN_LOOKED_MAX - SAME_TAG_KEYS;
+            let Some(outline) = outline.filter(|_| has_room || last == Some(tag)) else {
                 (self.page.next, is_empty) = (Some(Position { sector: shard.1, tag }), false);
                 break;
-            }
+            };
             let location = outline.winner().and_then(|sibling| sibling.content.location);
             let state = match state_of(shard.0, key, &outline, now, env) {
                 State::Reserved => State::Reserved,
@@ -146,12 +176,13 @@ impl Filling {
 
     /// Adds the keys of multi-key proposals that are logged here but not applied. They may have been chosen, so only a
     /// read can decide whether these keys exist.
-    fn add_unmerged(&mut self, table: &Table, env: &Env) {
+    fn add_unmerged(&mut self, table: &Table, prefix: &[u8], env: &Env) {
         let position = |key: &[u8]| Position { sector: table.sector_of(key), tag: tag_of(key) };
         let Self { scan, page, .. } = self;
         let keys = env.replica.frames.unmerged(scan.keyspace).map(|entry| entry.key).filter(|&key| {
             let at = position(key);
-            !is_reserved(key) && scan.from <= at && page.next.is_none_or(|next| at < next)
+            let is_on_page = scan.from <= at && page.next.is_none_or(|next| at < next);
+            is_on_page && key.starts_with(prefix) && !is_reserved(key)
         });
         page.keys.extend(keys.map(|key| KeyCopy {
             key: Key::copy_from_slice(key),

@@ -19,8 +19,8 @@ use crate::io::{Lane, Output};
 use crate::limits::{FORWARD_HOP_MS, SCAN_NODES_MAX, SCAN_PAUSE_MS, SCAN_PAUSES_MAX, SCAN_REWRITES_MAX};
 use crate::pending::{Event, Owner, RowId, Wait};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{Slot, Table, tag_of};
-use gtstore_protocol::types::{Epoch, Instant, NodeId, RequestId, SectorId, Shard};
+use gtstore_protocol::ring::{Level, Slot, Table, tag_of};
+use gtstore_protocol::types::{Epoch, Instant, Key, NodeId, RequestId, SectorId, Shard};
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::local::{KeyPage, ListedKey};
 use gtstore_protocol::wire::peer::{CopyPage, KeyCopy, PeerReply, PeerRequest, Position, Scan};
@@ -30,6 +30,8 @@ use std::collections::BTreeSet;
 pub(super) struct Gather {
     request: RequestId,
     scan: Scan,
+    /// The owners leave out the keys without this prefix. All must get the same one, or their pages cannot be compared.
+    prefix: Key,
     /// All pages must have been made under this table, so that their nodes agree on the owners.
     epoch: Epoch,
     with_dead: bool,
@@ -68,7 +70,11 @@ impl Request for Gather {
         (self.id, self.deadline) =
             (env.base.pending.begin(Owner::Requests), env.now().after_ms(FORWARD_HOP_MS + round_trip_ms));
         for &node in &self.awaited {
-            let message = PeerRequest::Scan { epoch: self.epoch, scan: self.scan, with_dead: self.with_dead };
+            let Self { epoch, scan, with_dead, .. } = *self;
+            let message = match self.prefix.is_empty() {
+                true => PeerRequest::Scan { epoch, scan, with_dead },
+                false => PeerRequest::ScanPrefix { epoch, scan, with_dead, prefix: self.prefix.clone() },
+            };
             env.base.send(node, Lane::Foreground, self.id, message);
         }
         self.awaited.push(env.me());
@@ -99,15 +105,29 @@ impl Request for Gather {
 }
 
 impl Gather {
-    pub(super) fn new(request: RequestId, scan: Scan, epoch: Epoch) -> Self {
+    pub(super) fn new(request: RequestId, scan: Scan, prefix: Key, table: &Table) -> Self {
+        let prefix = if table.level >= Level::ELEVEN { prefix } else { Key::new() };
         let (with_dead, end, id, deadline, awaited, pages, pauses) = Default::default();
-        Self { request, scan, epoch, with_dead, end, id, deadline, awaited, pages, pauses }
+        Self {
+            request,
+            scan,
+            prefix,
+            epoch: table.epoch,
+            with_dead,
+            end,
+            id,
+            deadline,
+            awaited,
+            pages,
+            pauses,
+        }
     }
 
     /// Lists this node's copies, if the last step has asked for them.
     pub(super) fn list_own(&mut self, lister: &mut Lister, mut step: Step, env: &mut Env) -> Step {
         while step == Step::Wait && self.awaited.contains(&env.me()) {
-            step = self.take(env.me(), lister.list(self.epoch, self.scan, self.with_dead, env).ok(), env);
+            let page = lister.list(self.epoch, self.scan, self.with_dead, &self.prefix, env);
+            step = self.take(env.me(), page.ok(), env);
         }
         step
     }

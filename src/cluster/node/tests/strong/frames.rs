@@ -280,9 +280,11 @@ fn listings_have_the_keys_of_an_acknowledged_frame() {
             count: 10,
             with_expired: false,
         };
-        cluster.tell(2, Input::Local(LocalRequest::Scan(RequestId(0), scan)));
+        cluster.tell(2, Input::Local(LocalRequest::Scan(RequestId(0), scan, "".into())));
         cluster.until(|cluster| cluster.page.is_some());
-        let ClientReply::Dump { entries, .. } = cluster.node(3).dump(KEYSPACE, b"", None) else { panic!() };
+        let ClientReply::Dump { entries, .. } = cluster.host(3).node.dump(KEYSPACE, b"", None) else {
+            panic!()
+        };
         [
             format!("{} listed", cluster.page.take().unwrap().unwrap().keys.len()),
             format!("{} dumped", entries.len()),

@@ -13,9 +13,13 @@ fn list(cluster: &mut Cluster, at: u32) -> KeyPage {
 }
 
 fn list_up_to(cluster: &mut Cluster, at: u32, count: u16) -> KeyPage {
+    list_prefix(cluster, at, count, b"")
+}
+
+fn list_prefix(cluster: &mut Cluster, at: u32, count: u16, prefix: &'static [u8]) -> KeyPage {
     let scan =
         Scan { keyspace: KeyspaceId::FIRST_STRONG, from: Position::default(), count, with_expired: true };
-    cluster.tell(at, Input::Local(LocalRequest::Scan(RequestId(0), scan)));
+    cluster.tell(at, Input::Local(LocalRequest::Scan(RequestId(0), scan, prefix.into())));
     cluster.until(|cluster| cluster.page.is_some());
     cluster.page.take().unwrap().unwrap()
 }
@@ -164,4 +168,20 @@ fn a_listing_after_a_failover_waits_for_the_checkpoint_and_has_no_key_written_ag
 #[test]
 fn a_listing_has_its_keys_read_if_no_checkpoint_comes() {
     assert_eq!(keys_to_read(&mut after_failover(Planted::NONE)), "50 of 50");
+}
+
+#[test]
+fn a_prefix_whose_keys_are_all_deleted_does_not_hide_the_other_keys() {
+    shows(Mutant::EmptiedByPrefix, ["0 listed", "1 listed"], ["0 listed", "0 listed"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        let put = || Action::Put("a".into());
+        for (key, action) in [(b"kept", put()), (b"gone", put()), (b"gone", Action::Delete)] {
+            let write = cluster.command(Condition::Always, action);
+            let call = cluster.begin_of(1, key, &write);
+            assert_eq!(cluster.answer(call), "applied");
+        }
+        cluster.pass(1000);
+        [&b"go"[..], b""]
+            .map(|prefix| format!("{} listed", list_prefix(&mut cluster, 1, 10, prefix).keys.len()))
+    });
 }

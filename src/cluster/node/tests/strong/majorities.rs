@@ -68,7 +68,7 @@ fn a_refused_shard_is_repaired_and_takes_no_write_meanwhile() {
         assert_eq!(cluster.learners(), 2);
         cluster.record_loss(&ALL, planted);
         assert_eq!(cluster.learners(), 0);
-        assert!(matches!(cluster.node(2).dump(KEYSPACE, b"", None), ClientReply::Error(_)));
+        assert!(matches!(cluster.host(2).node.dump(KEYSPACE, b"", None), ClientReply::Error(_)));
         let put = cluster.put(1, "b");
         cluster.accept_loss();
         [put, cluster.read(1)]

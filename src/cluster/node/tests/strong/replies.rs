@@ -139,7 +139,7 @@ fn only_long_replies_get_a_register_which_is_not_listed_and_is_soon_reaped() {
         cluster.reply_registers(1)
     });
     assert_eq!(counts, [0, 1, 1]);
-    let ClientReply::Dump { entries, .. } = cluster.node(1).dump(KEYSPACE, b"", None) else { panic!() };
+    let ClientReply::Dump { entries, .. } = cluster.host(1).node.dump(KEYSPACE, b"", None) else { panic!() };
     assert_eq!(entries.len(), 1);
     cluster.pass(RECEIPT_MS - 1000);
     assert_eq!(cluster.reply_registers(1), 1);
