@@ -137,6 +137,8 @@ pub const CATCHES: &[Catch] = &[
     bug(WriteWhileSealed, Flushes, 5, "for Keys"),
     bug(ConfirmSealEarly, Flushes, 3, "for Keys"),
     bug(FailFlushEarly, Flushes, 1, "for Keys"),
+    bug(MoveBehindOrder, Prefixes, 0, "for Keys"),
+    bug(EmptiedByPrefix, Prefixes, 0, "for Keys"),
     bug(OvertakeWaiters, Waiters, 0, ""),
     bug(AwaitSilentWaiter, Waiters, 0, ""),
     bug(WakeOnlyByFrames, Waiters, 0, ""),

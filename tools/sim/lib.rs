@@ -71,7 +71,7 @@ pub use channels::run_channels;
 pub use crash::{CrashReport, CrashSettings, FlipReport, crash_sweep, flip_sweep};
 pub use managers::{managers_journal, run_managers};
 pub use placement::PLACING_SEEDS;
-pub use redis::{RedisReport, redis_journal, run_flushes, run_redis};
+pub use redis::{RedisReport, redis_journal, run_flushes, run_prefixes, run_redis};
 pub use resize::RESIZING_SEEDS;
 pub use rights::run_rights;
 pub use run::{Report, Settings, Shape, run};

@@ -5,7 +5,7 @@ use crate::overload::overload;
 use crate::{
     CrashSettings, LeftOut, PLACING_SEEDS, RESIZING_SEEDS, Settings, crash_sweep, flip_sweep, insist, run,
     run_backups, run_caches, run_channels, run_erasure, run_flushes, run_large, run_managers, run_mirror,
-    run_redis, run_rights, run_trouble, run_users, run_waiters, run_watches,
+    run_prefixes, run_redis, run_rights, run_trouble, run_users, run_waiters, run_watches,
 };
 use gtstore_protocol::mutant::Planted;
 
@@ -30,6 +30,7 @@ pub enum Scenario {
     Upgrades,
     Redis,
     Flushes,
+    Prefixes,
     Waiters,
     Caches,
     Channels,
@@ -66,6 +67,7 @@ impl Scenario {
             | Self::Upgrades => verdict(&run(self.settings(seed, planted)).broken),
             Self::Redis => verdict(&run_redis(seed, REDIS_OPS, planted).broken),
             Self::Flushes => run_flushes(seed, planted),
+            Self::Prefixes => run_prefixes(seed, planted),
             Self::Waiters => run_waiters(seed, planted),
             Self::Caches => run_caches(seed, planted),
             Self::Channels => run_channels(seed, planted),
@@ -125,6 +127,7 @@ impl Scenario {
             Self::Upgrades => " --upgrades",
             Self::Redis => &format!(" --redis --ops {REDIS_OPS}"),
             Self::Flushes => " --flushes",
+            Self::Prefixes => " --prefixes",
             Self::Waiters => " --waiters",
             Self::Caches => " --caches",
             Self::Channels => " --channels",

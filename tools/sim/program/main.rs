@@ -18,7 +18,7 @@ use gtstore_server::console::say;
 use gtstore_sim::catches::name_of;
 use gtstore_sim::{
     LeftOut, OPS, Settings, run_backups, run_caches, run_channels, run_erasure, run_flushes, run_large,
-    run_mirror, run_rights, run_users, run_waiters, run_watches,
+    run_mirror, run_prefixes, run_rights, run_users, run_waiters, run_watches,
 };
 use signal_hook::consts::SIGPIPE;
 use std::ops::Range;
@@ -103,10 +103,11 @@ fn main() -> ExitCode {
 }
 
 /// The options that each choose another kind of run.
-const MODES: [&str; 18] = [
+const MODES: [&str; 19] = [
     "crash",
     "redis",
     "flushes",
+    "prefixes",
     "troubles",
     "erase",
     "backups",
@@ -139,6 +140,7 @@ fn run(matches: &Matches) -> Result<bool, String> {
         asked if has("crash") => scenarios::crash(&asked),
         asked if has("redis") => scenarios::redis(&asked),
         asked if has("flushes") => scenarios::plain(&asked, "flushes", run_flushes),
+        asked if has("prefixes") => scenarios::plain(&asked, "prefixes", run_prefixes),
         asked if has("troubles") => scenarios::troubles(&asked),
         asked if has("erase") => scenarios::plain(&asked, "erase", run_erasure),
         asked if has("backups") => scenarios::plain(&asked, "backups", run_backups),
@@ -181,6 +183,7 @@ fn program() -> Program {
         "flushes",
         "strike each step of FLUSHDB with a fault, and write right after its reply",
     );
+    options.optflag("", "prefixes", "list keys by prefix in sorted shards, between writes and under faults");
     options.optflag(
         "",
         "troubles",

@@ -104,7 +104,7 @@ impl Checks {
                 tokens.sort_unstable();
                 tokens.into_iter().eq(0..TOKENS)
             }
-            (Op::Keys, Told::Reply(reply)) => self.has_keys(client, &numbers(reply)),
+            (Op::Keys(prefix), Told::Reply(reply)) => self.has_keys(client, prefix, &numbers(reply)),
             (&Op::Watch(key), Told::Reply(_)) => self.watches.insert(key, false).is_none(),
             (Op::Exec(key), Told::Reply(reply)) => {
                 self.watches.get(key) != Some(&true) || *reply == Reply::NilArray
@@ -200,10 +200,11 @@ impl Checks {
         }
     }
 
-    fn has_keys(&self, client: usize, listed: &[u64]) -> bool {
-        let mut known = self.keys.range((client, 0)..(client + 1, 0));
+    fn has_keys(&self, client: usize, prefix: &str, listed: &[u64]) -> bool {
+        let matches = |key: u64| key.to_string().starts_with(prefix);
+        let mut known = self.keys.range((client, 0)..(client + 1, 0)).filter(|((_, key), _)| matches(*key));
         known.all(|((_, key), state)| *state != Key::Exists || listed.contains(key))
-            && listed.iter().all(|&key| self.keys.contains_key(&(client, key)))
+            && listed.iter().all(|&key| matches(key) && self.keys.contains_key(&(client, key)))
             && BTreeSet::from_iter(listed).len() == listed.len()
     }
 }
@@ -218,7 +219,7 @@ fn is_of_its_kind(op: &Op, reply: &Reply) -> bool {
         Op::Delete(keys) => matches!(reply, Reply::Integer(count) if (0..=keys.len() as i64).contains(count)),
         Op::Move { .. } | Op::Peek(_) => matches!(reply, Reply::Bulk(_) | Reply::Nil),
         Op::Exec(_) => *reply == Reply::NilArray || *reply == Reply::Array(Vec::new()),
-        Op::Push { list: None, .. } | Op::Read { .. } | Op::Deal | Op::Count | Op::Links(_) | Op::Keys => {
+        Op::Push { list: None, .. } | Op::Read { .. } | Op::Deal | Op::Count | Op::Links(_) | Op::Keys(_) => {
             matches!(reply, Reply::Array(_)) && is_intact(reply)
         }
         Op::Spill { .. } | Op::Churn(_) | Op::Stream(_) | Op::Bitmap(_) => !matches!(reply, Reply::Error(_)),

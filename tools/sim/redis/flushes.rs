@@ -101,7 +101,7 @@ pub fn run_flushes(seed: u64, planted: Planted) -> Result<(), String> {
         run.flush_with(FAULTS[number % FAULTS.len()], STEPS[number % STEPS.len()], &keys);
         run.heal(nodes);
         run.demand(CLIENT, Op::Set(vec![100 * episode + 99]));
-        run.demand(CLIENT, Op::Keys);
+        run.demand(CLIENT, Op::ALL_KEYS);
     }
     let mut broken = run.checks.finish().broken;
     broken.append(&mut run.world.fatal);

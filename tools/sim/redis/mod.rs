@@ -5,19 +5,21 @@
 //! ```
 //! The databases sync, and no fault destroys a copy, so every guarantee must hold in every run. `workload` draws the
 //! commands, `scripts` turns some into Lua, `client` sends them, `checks` checks their replies, and `pages` checks what
-//! is stored. `streams` and `bitmaps` have both the commands and the checks for those. `flushes` is a second scenario
-//! with the same clients and checks.
+//! is stored. `streams` and `bitmaps` have both the commands and the checks for those. `flushes` and `prefixes` are
+//! further scenarios with the same clients and checks.
 
 mod bitmaps;
 mod checks;
 mod client;
 mod flushes;
 mod pages;
+mod prefixes;
 mod scripts;
 mod streams;
 mod workload;
 
 pub use flushes::run_flushes;
+pub use prefixes::run_prefixes;
 
 use super::climate::Climate;
 use super::process::ProcId;

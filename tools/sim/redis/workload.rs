@@ -59,7 +59,8 @@ pub(super) enum Op {
     Set(Vec<u64>),
     Delete(Vec<u64>),
     Flush,
-    Keys,
+    /// Lists the keys with this prefix.
+    Keys(String),
     Watch(u64),
     /// An EXEC after the watch of this key.
     Exec(u64),
@@ -123,10 +124,12 @@ impl Workload {
             6..9 => {
                 let keys: Vec<u64> = (0..count).map(|_| self.fresh()).collect();
                 self.recent.insert(client, keys.clone());
-                one_by_one(&[Op::Set(keys), Op::Keys])
+                one_by_one(&[Op::Set(keys.clone()), listing_of(&keys)])
             }
-            9 if let Some(keys) = self.recent.remove(&client) => one_by_one(&[Op::Delete(keys), Op::Keys]),
-            9 | 10 => one_by_one(&[Op::Flush, Op::Keys]),
+            9 if let Some(keys) = self.recent.remove(&client) => {
+                one_by_one(&[Op::Delete(keys.clone()), listing_of(&keys)])
+            }
+            9 | 10 => one_by_one(&[Op::Flush, Op::ALL_KEYS]),
             _ => {
                 let key = self.fresh();
                 one_by_one(&[Op::Watch(key), Op::Set(vec![key]), Op::Delete(vec![key]), Op::Exec(key)])
@@ -139,7 +142,7 @@ impl Workload {
         let links = (!self.links.is_empty()).then(|| Op::Links(self.links.clone()));
         let shared = (0..LISTS).map(|list| Op::Read { list }).chain([Op::Count]).chain(links);
         let shared = shared.chain((0..BITMAPS).map(|bitmap| Op::Bitmap(BitmapOp::Read(bitmap))));
-        shared.map(|op| (0, op)).chain((0..clients).map(|client| (client, Op::Keys))).collect()
+        shared.map(|op| (0, op)).chain((0..clients).map(|client| (client, Op::ALL_KEYS))).collect()
     }
 
     /// Draws a pipeline of writes to new keys. Mixed in are reads of those keys, and commands that may run into a
@@ -192,8 +195,10 @@ impl Workload {
 }
 
 impl Op {
+    pub(super) const ALL_KEYS: Self = Self::Keys(String::new());
+
     pub(super) fn is_in_own_database(&self) -> bool {
-        matches!(self, Op::Set(_) | Op::Delete(_) | Op::Flush | Op::Keys | Op::Watch(_) | Op::Exec(_))
+        matches!(self, Op::Set(_) | Op::Delete(_) | Op::Flush | Op::Keys(_) | Op::Watch(_) | Op::Exec(_))
     }
 
     /// Whether the checks hold however late the operation runs. A session goes on with the commands of a client that
@@ -213,7 +218,7 @@ impl Op {
     pub(super) fn request(&self, form: Form) -> Request {
         let lines = self.lines();
         let is_multi = lines.len() != 1;
-        let is_on_keys = !matches!(self, Op::Flush | Op::Keys | Op::Watch(_) | Op::Exec(_));
+        let is_on_keys = !matches!(self, Op::Flush | Op::Keys(_) | Op::Watch(_) | Op::Exec(_));
         let commands = match (form.is_scripted && is_on_keys).then(|| script_of(&lines, is_multi)).flatten() {
             Some(script) => vec![script],
             None => lines.iter().map(|line| resp::encode(line.split(' '))).collect(),
@@ -259,12 +264,18 @@ impl Op {
             Op::Set(keys) => format!("MSET{}", words(keys, " v")),
             Op::Delete(keys) => format!("DEL{}", words(keys, "")),
             Op::Flush => "FLUSHDB".to_owned(),
-            Op::Keys => "KEYS *".to_owned(),
+            Op::Keys(prefix) => format!("KEYS {prefix}*"),
             Op::Watch(key) => format!("WATCH {key}"),
             Op::Exec(_) => return Vec::new(),
         };
         vec![line]
     }
+}
+
+/// A listing that follows a write of these keys. Every other one is of the first key's first digit.
+fn listing_of(keys: &[u64]) -> Op {
+    let first = keys.first().filter(|&key| key % 2 == 1);
+    Op::Keys(first.map_or(String::new(), |key| key.to_string().chars().take(1).collect()))
 }
 
 /// The list of tokens whose hash tag the key with this number shares, so that both have the same leader. Some keys
