@@ -66,6 +66,7 @@ benchmarks=(
   "bench/mirror.sh --round-trip 10 --cut 0.2 --seconds 1 --rate 100 --keys 100"
   "bench/mirror.sh --round-trip 10 --seconds 1 --fields 2000"
   "bench/watch.sh --rounds 1 --puts 10"
+  "bench/prefix.sh --keys 500 --rounds 1"
   "bench/wake.sh --pushes 9 --idle 6 --seconds 0.1"
   "bench/crowds.sh --seconds 0.3 --connects 20 --readers 5"
   "--bench planner --runs 1 --sectors 64"
