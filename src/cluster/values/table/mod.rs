@@ -255,22 +255,31 @@ pub fn all() -> impl Iterator<Item = (&'static str, &'static Spec)> {
 /// The command that a word names, in any case.
 #[must_use]
 pub fn find(name: &[u8]) -> Option<&'static Spec> {
-    static BY_NAME: LazyLock<Vec<(u128, &Spec)>> = LazyLock::new(|| {
-        let mut specs: Vec<_> =
-            all().filter_map(|(_, spec)| Some((packed(spec.name.as_bytes())?, spec))).collect();
-        specs.sort_by_key(|&(name, _)| name);
-        specs
+    /// A hash table with linear probing, which is at most half full.
+    static BY_NAME: LazyLock<Vec<Option<(u128, &Spec)>>> = LazyLock::new(|| {
+        let mut table = vec![None; (2 * all().count()).next_power_of_two()];
+        for (name, spec) in all().filter_map(|(_, spec)| Some((packed(spec.name.as_bytes())?, spec))) {
+            if let Some(at) = probes(name, table.len()).find(|&at| table[at].is_none()) {
+                table[at] = Some((name, spec));
+            }
+        }
+        table
     });
-    let at = BY_NAME.binary_search_by_key(&packed(name)?, |&(name, _)| name).ok()?;
-    BY_NAME.get(at).map(|&(_, spec)| spec).filter(|spec| spec.name.len() == name.len())
+    let (wanted, table) = (packed(name)?, &BY_NAME[..]);
+    let (_, spec) = probes(wanted, table.len()).map_while(|at| table[at]).find(|&(own, _)| own == wanted)?;
+    (spec.name.len() == name.len()).then_some(spec)
 }
 
 /// A name in lower case as one number, which compares faster. No command's name has more than 16 letters.
 fn packed(name: &[u8]) -> Option<u128> {
-    let mut letters = [0; 16];
-    letters.get_mut(..name.len())?.copy_from_slice(name);
-    letters.make_ascii_lowercase();
-    Some(u128::from_le_bytes(letters))
+    let add = |packed: u128, letter: &u8| packed << 8 | u128::from(letter.to_ascii_lowercase());
+    (name.len() <= size_of::<u128>()).then(|| name.iter().fold(0, add))
+}
+
+/// The positions at which a packed name may be in a table whose length is a power of two.
+fn probes(name: u128, length: usize) -> impl Iterator<Item = usize> {
+    let hash = (name as u64 ^ (name >> 64) as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
+    (hash as usize..).map(move |at| at & (length - 1))
 }
 
 const fn row(name: &'static str, arity: i8, class: Class) -> Spec {
