@@ -1,6 +1,9 @@
 //! What commands can do with a collection, whether it is flat in its key's value or in [pages](crate::pages).
 //!
 //! Each method is all or nothing. A position holds only until the next change: a hash and a set have no order.
+//!
+//! A method whose name ends in `_in` takes what [`View::paged`] has returned for the key, so that a command of several
+//! steps decodes a head once. Those methods know nothing of fields that expire.
 
 use super::entries::{self, Entries};
 use super::view::{DAMAGED, Item, NOT_PORTABLE, View};
@@ -12,11 +15,15 @@ use crate::limits::REBUILT_BYTES;
 use crate::pages::{Fault, Paged, copy_pages};
 use crate::reply::Reply;
 use bytes::Bytes;
+use smallvec::SmallVec;
 use std::ops::Range;
 
 /// The number of entries that a search reads first. Each further read takes twice as many, so a search whose pages are
 /// on disk seldom has to start over.
 const FIRST_READ: usize = 64;
+
+/// Names with their new values, for [`View::update`].
+pub(super) type Changes<'a> = SmallVec<[(&'a [u8], Option<&'a [u8]>); 2]>;
 
 impl From<Fault> for Reply {
     fn from(fault: Fault) -> Self {
@@ -36,7 +43,15 @@ impl<'a> View<'a> {
         if let Some(mut hash) = self.expiring(key, kind)? {
             return hash.len();
         }
-        match self.paged(key, kind)? {
+        self.len_in((key, kind), self.paged(key, kind)?.as_ref())
+    }
+
+    pub(super) fn len_in(
+        &mut self,
+        (key, kind): (&[u8], Kind),
+        paged: Option<&Paged<'a>>,
+    ) -> Result<usize, Reply> {
+        match paged {
             Some(paged) => Ok(paged.len()),
             None => Ok(self.entries(key, kind)?.len()),
         }
@@ -48,13 +63,35 @@ impl<'a> View<'a> {
             self.work().reserve(range.len().saturating_mul(2 * READ_ENTRY))?;
             return hash.entries(&[range]);
         }
-        match self.paged(key, kind)? {
+        self.range_in((key, kind), self.paged(key, kind)?.as_mut(), range)
+    }
+
+    pub(super) fn range_in(
+        &mut self,
+        (key, kind): (&[u8], Kind),
+        paged: Option<&mut Paged<'a>>,
+        range: Range<usize>,
+    ) -> Result<Vec<Bytes>, Reply> {
+        match paged {
             Some(_) if range.is_empty() => Ok(Vec::new()),
-            Some(mut paged) => {
+            Some(paged) => {
                 self.work().reserve(range.len().saturating_mul(READ_ENTRY))?;
                 Ok(paged.read(&[range])?)
             }
             None => self.entries(key, kind).map(|entries| range.map(|at| entries.share(at)).collect()),
+        }
+    }
+
+    /// The entry at a position, which must lie within the collection.
+    pub(super) fn entry_in(
+        &mut self,
+        (key, kind): (&[u8], Kind),
+        paged: Option<&mut Paged<'a>>,
+        at: usize,
+    ) -> Result<Bytes, Reply> {
+        match paged {
+            Some(_) => self.range_in((key, kind), paged, at..at + 1)?.pop().ok_or(DAMAGED),
+            None => Ok(self.entries(key, kind)?.share(at)),
         }
     }
 
@@ -131,6 +168,12 @@ impl<'a> View<'a> {
     }
 
     pub(super) fn find_one(&mut self, key: &[u8], kind: Kind, name: &[u8]) -> Result<Option<Bytes>, Reply> {
+        if !self.is_expiring(key, kind)
+            && let Some(mut paged) = self.paged(key, kind)?
+        {
+            self.work().reserve(SORTED_ENTRY)?;
+            return Ok(paged.look_up(name)?.into_value());
+        }
         Ok(self.find(key, kind, &[name])?.pop().flatten())
     }
 
@@ -176,7 +219,10 @@ impl<'a> View<'a> {
         if let Some(mut paged) = self.paged(key, kind)? {
             self.work().reserve(changes.len() * 2 * SORTED_ENTRY)?;
             let length = paged.len();
-            let had = self.change_pages(|| paged.update(changes.iter().copied()))?;
+            let had = self.change_pages(|| match changes {
+                &[only] => paged.update_one(only, None),
+                _ => paged.update(changes.iter().copied()),
+            })?;
             if paged.len() != length || (had > 0 && replaces) {
                 self.put_head(key, kind, &paged);
             }
@@ -204,6 +250,30 @@ impl<'a> View<'a> {
         Ok(had)
     }
 
+    /// Gives a member of a sorted set the score that `choose` returns, if any. `choose` is given the present score.
+    /// Both are in their stored form. Unlike [`View::find`] and [`View::update`], this searches for the member once.
+    pub(super) fn rescore(
+        &mut self,
+        key: &Bytes,
+        member: &[u8],
+        choose: impl FnOnce(Option<&[u8]>) -> Result<Option<[u8; 8]>, Reply>,
+    ) -> Result<(), Reply> {
+        let kind = Kind::SortedSet;
+        let Some(mut paged) = self.paged(key, kind)? else {
+            let score = choose(self.find_one(key, kind, member)?.as_deref())?;
+            let change = score.as_ref().map(|score| (member, Some(&score[..])));
+            return self.update(key, kind, change.as_slice()).map(drop);
+        };
+        self.work().reserve(SORTED_ENTRY)?;
+        let lookup = paged.look_up(member)?;
+        if let Some(score) = choose(lookup.value())? {
+            self.work().reserve(2 * SORTED_ENTRY)?;
+            self.change_pages(|| paged.update_one((member, Some(&score)), Some(lookup)))?;
+            self.put_head(key, kind, &paged);
+        }
+        Ok(())
+    }
+
     /// Removes fields or members, whose names may repeat. Returns how many were removed.
     pub(super) fn remove_names(&mut self, key: &Bytes, kind: Kind, names: &[Bytes]) -> Result<usize, Reply> {
         self.update(key, kind, &distinct(names, None))
@@ -211,10 +281,19 @@ impl<'a> View<'a> {
 
     /// Removes the entries at ascending, disjoint ranges of positions.
     pub(super) fn remove(&mut self, key: &Bytes, kind: Kind, ranges: &[Range<usize>]) -> Result<(), Reply> {
-        let ranges: Vec<_> = ranges.iter().filter(|range| !range.is_empty()).cloned().collect();
+        self.remove_in((key, kind), self.paged(key, kind)?.as_mut(), ranges)
+    }
+
+    pub(super) fn remove_in(
+        &mut self,
+        (key, kind): (&Bytes, Kind),
+        paged: Option<&mut Paged<'a>>,
+        ranges: &[Range<usize>],
+    ) -> Result<(), Reply> {
+        let ranges: SmallVec<[_; 2]> = ranges.iter().filter(|range| !range.is_empty()).cloned().collect();
         let count = ranges.iter().map(Range::len).sum();
-        match self.paged(key, kind)? {
-            Some(mut paged) if count > 0 => {
+        match paged {
+            Some(paged) if count > 0 => {
                 let (kept, (least, most)) = (paged.len() - count, REBUILT_BYTES);
                 // If most of the collection is removed, the rest is copied to new pages. The old pages are left to the
                 // background cleanup, as after a DEL.
@@ -228,7 +307,7 @@ impl<'a> View<'a> {
                     }
                 }
                 self.change_pages(|| paged.splice(&ranges, 0, &[]))?;
-                self.put_head(key, kind, &paged);
+                self.put_head(key, kind, paged);
                 Ok(())
             }
             None if count > 0 => {
@@ -254,9 +333,19 @@ impl<'a> View<'a> {
         elements: &[Bytes],
         removed: Option<usize>,
     ) -> Result<(), Reply> {
-        if let Some(mut paged) = self.paged(key, Kind::List)? {
+        self.insert_in(key, self.paged(key, Kind::List)?.as_mut(), (at, elements), removed)
+    }
+
+    pub(super) fn insert_in(
+        &mut self,
+        key: &Bytes,
+        paged: Option<&mut Paged<'a>>,
+        (at, elements): (usize, &[Bytes]),
+        removed: Option<usize>,
+    ) -> Result<(), Reply> {
+        if let Some(paged) = paged {
             self.change_pages(|| paged.splice(removed.map(|at| at..at + 1).as_slice(), at, elements))?;
-            self.put_head(key, Kind::List, &paged);
+            self.put_head(key, Kind::List, paged);
             return Ok(());
         }
         let list = self.entries(key, Kind::List)?;
@@ -383,9 +472,7 @@ impl<'a> View<'a> {
         if growth > 0 {
             self.check_flat(bytes)?;
         }
-        let (mut entries, expiry_ms) = self.take_entries(key);
-        change(&mut entries);
-        self.put(key, Item::collection(kind, entries, expiry_ms));
+        self.change_entries(key, kind, change);
         Ok(())
     }
 
@@ -423,8 +510,8 @@ impl<'a> View<'a> {
 }
 
 /// The changes that give each of some names this value.
-pub(super) fn distinct<'a>(names: &'a [Bytes], value: Option<&'a [u8]>) -> Vec<(&'a [u8], Option<&'a [u8]>)> {
-    let mut changes: Vec<_> = names.iter().map(|name| (&name[..], value)).collect();
+pub(super) fn distinct<'a>(names: &'a [Bytes], value: Option<&'a [u8]>) -> Changes<'a> {
+    let mut changes: Changes<'a> = names.iter().map(|name| (&name[..], value)).collect();
     changes.sort_unstable();
     changes.dedup();
     changes

@@ -1,5 +1,6 @@
 //! Commands on hashes. Each field is stored as one entry: the length of its name, the name, and the value.
 
+use super::collection::Changes;
 use super::numbers::{NOT_A_FLOAT, add_floats, add_integers, float, integer};
 use super::view::View;
 use super::words::{Outcome, wrong_arity};
@@ -26,7 +27,7 @@ fn named(view: &mut View<'_>, args: &[Bytes]) -> Result<Option<Bytes>, Reply> {
 
 /// Writes fields, and returns how many are new. If a field is repeated, its last value counts.
 fn write(view: &mut View<'_>, key: &Bytes, pairs: &[[Bytes; 2]]) -> Result<usize, Reply> {
-    let mut fields: Vec<_> =
+    let mut fields: Changes<'_> =
         pairs.iter().rev().map(|[field, value]| (&field[..], Some(&value[..]))).collect();
     fields.sort_by_key(|&(field, _)| field);
     fields.dedup_by_key(|&mut (field, _)| field);

@@ -35,13 +35,13 @@ fn position(length: usize, index: i64) -> Option<usize> {
 }
 
 fn push(view: &mut View<'_>, key: &Bytes, end: End, elements: &[Bytes]) -> Outcome {
-    let length = view.len(key, Kind::List)?;
-    match (end, elements) {
-        (End::Left, [_, _, ..]) => {
-            view.insert(key, 0, &Vec::from_iter(elements.iter().rev().cloned()), None)?;
-        }
-        _ => view.insert(key, end.gap(length), elements, None)?,
-    }
+    let paged = &mut view.paged(key, Kind::List)?;
+    let length = view.len_in((key, Kind::List), paged.as_ref())?;
+    let elements = match (end, elements) {
+        (End::Left, [_, _, ..]) => &Vec::from_iter(elements.iter().rev().cloned()),
+        _ => elements,
+    };
+    view.insert_in(key, paged.as_mut(), (end.gap(length), elements), None)?;
     Ok(Reply::count(length + elements.len()))
 }
 
@@ -63,18 +63,28 @@ pub(crate) fn rpushx(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 
 /// Removes up to `count` elements, and returns them in the order in which they leave.
 fn take(view: &mut View<'_>, key: &Bytes, end: End, count: usize) -> Result<Vec<Bytes>, Reply> {
-    let span = end.span(view.len(key, Kind::List)?, count);
-    let mut taken = view.range(key, Kind::List, span.clone())?;
-    view.remove(key, Kind::List, &[span])?;
+    let paged = &mut view.paged(key, Kind::List)?;
+    let span = end.span(view.len_in((key, Kind::List), paged.as_ref())?, count);
+    let mut taken = view.range_in((key, Kind::List), paged.as_mut(), span.clone())?;
+    view.remove_in((key, Kind::List), paged.as_mut(), &[span])?;
     if end == End::Right {
         taken.reverse();
     }
     Ok(taken)
 }
 
+fn take_one(view: &mut View<'_>, key: &Bytes, end: End) -> Result<Option<Bytes>, Reply> {
+    let paged = &mut view.paged(key, Kind::List)?;
+    let length @ 1.. = view.len_in((key, Kind::List), paged.as_ref())? else { return Ok(None) };
+    let span = end.span(length, 1);
+    let element = view.entry_in((key, Kind::List), paged.as_mut(), span.start)?;
+    view.remove_in((key, Kind::List), paged.as_mut(), &[span])?;
+    Ok(Some(element))
+}
+
 fn pop(view: &mut View<'_>, args: &[Bytes], end: End) -> Outcome {
     match &args[2..] {
-        [] => Ok(take(view, &args[1], end, 1)?.pop().into()),
+        [] => take_one(view, &args[1], end).map(Reply::from),
         [count] => match (pop_count(count)?, view.item(&args[1])) {
             (_, None) => Ok(Reply::NilArray),
             (count, Some(_)) => take(view, &args[1], end, count).map(Reply::bulks),
@@ -97,7 +107,7 @@ fn pop_first(view: &mut View<'_>, args: &[Bytes], end: End) -> Outcome {
     let Some(key) = args[1..last].iter().find(|key| view.item(key).is_some()) else {
         return Ok(Reply::NilArray);
     };
-    Ok(Reply::bulks([key.clone()].into_iter().chain(take(view, key, end, 1)?)))
+    Ok(Reply::bulks([key.clone()].into_iter().chain(take_one(view, key, end)?)))
 }
 
 pub(crate) fn blpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
@@ -122,18 +132,19 @@ pub(crate) fn blmpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 
 fn shift(view: &mut View<'_>, args: &[Bytes], from: End, to: End) -> Outcome {
     let (source, target) = (&args[1], &args[2]);
-    let length = view.len(source, Kind::List)?;
+    let paged = &mut view.paged(source, Kind::List)?;
+    let length @ 1.. = view.len_in((source, Kind::List), paged.as_ref())? else { return Ok(Reply::Nil) };
     let span = from.span(length, 1);
-    let Some(element) = view.range(source, Kind::List, span.clone())?.pop() else { return Ok(Reply::Nil) };
+    let element = view.entry_in((source, Kind::List), paged.as_mut(), span.start)?;
     let elements = std::slice::from_ref(&element);
     if source != target {
         view.transfer(
             target,
             |view| push(view, target, to, elements).map(drop),
-            |view| view.remove(source, Kind::List, &[span]),
+            |view| view.remove_in((source, Kind::List), paged.as_mut(), &[span]),
         )?;
     } else {
-        view.insert(source, to.gap(length), elements, Some(span.start))?;
+        view.insert_in(source, paged.as_mut(), (to.gap(length), elements), Some(span.start))?;
     }
     Ok(Reply::Bulk(element))
 }

@@ -73,33 +73,53 @@ fn add(view: &mut View<'_>, args: &[Bytes], is_increment: bool) -> Outcome {
     if incr && pairs.len() > 1 {
         return Err(Reply::fixed_error("ERR INCR option supports a single increment-element pair"));
     }
-    let given: Vec<_> =
-        pairs.iter().map(|[score, _]| float(score)).collect::<Option<_>>().ok_or(NOT_A_FLOAT)?;
-    let members: Vec<_> = pairs.iter().map(|[_, member]| &member[..]).collect();
-    let stored = view.find(&args[1], Kind::SortedSet, &members)?;
-    let (mut written, mut count, mut last) = (BTreeMap::<&[u8], f64>::new(), 0, Reply::Nil);
-    for ((member, given), stored) in members.into_iter().zip(given).zip(stored) {
-        let held = written.get(member).copied().or(stored.as_deref().map(score));
+    let (mut count, mut last) = (0, Reply::Nil);
+    // Returns a member's new score if that differs from the one that it has.
+    let mut choose = |held: Option<f64>, given: f64| {
         if if held.is_some() { nx } else { xx } {
-            continue;
+            return Ok(None);
         }
         let new = held.filter(|_| incr).map_or(given, |held| held + given);
         if new.is_nan() {
             return Err(Reply::fixed_error("ERR resulting score is not a number (NaN)"));
         }
         if held.is_some_and(|held| gt && new <= held || lt && new >= held) {
-            continue;
+            return Ok(None);
         }
         last = Reply::Double(new);
-        if held != Some(new) {
-            written.insert(member, new);
-            count += usize::from(ch || held.is_none());
-        }
+        count += usize::from(held != Some(new) && (ch || held.is_none()));
+        Ok(Some(new).filter(|&new| held != Some(new)))
+    };
+    if let [[given, member]] = pairs {
+        let given = float(given).ok_or(NOT_A_FLOAT)?;
+        view.rescore(&args[1], member, |held| {
+            Ok(choose(held.map(score), given)?.map(|new| ordered(new).to_be_bytes()))
+        })?;
+    } else {
+        add_all(view, &args[1], pairs, choose)?;
+    }
+    Ok(if incr { last } else { Reply::count(count) })
+}
+
+/// Gives members, which may repeat, the scores that `choose` returns for the present and the given ones.
+fn add_all(
+    view: &mut View<'_>,
+    key: &Bytes,
+    pairs: &[[Bytes; 2]],
+    mut choose: impl FnMut(Option<f64>, f64) -> Result<Option<f64>, Reply>,
+) -> Result<(), Reply> {
+    let given: Vec<_> =
+        pairs.iter().map(|[score, _]| float(score)).collect::<Option<_>>().ok_or(NOT_A_FLOAT)?;
+    let members: Vec<_> = pairs.iter().map(|[_, member]| &member[..]).collect();
+    let stored = view.find(key, Kind::SortedSet, &members)?;
+    let mut written = BTreeMap::<&[u8], f64>::new();
+    for ((member, given), stored) in members.into_iter().zip(given).zip(stored) {
+        let held = written.get(member).copied().or(stored.as_deref().map(score));
+        written.extend(choose(held, given)?.map(|new| (member, new)));
     }
     let scores: Vec<_> = written.values().map(|&score| ordered(score).to_be_bytes()).collect();
     let changes: Vec<_> = written.into_keys().zip(scores.iter().map(|score| Some(&score[..]))).collect();
-    view.update(&args[1], Kind::SortedSet, &changes)?;
-    Ok(if incr { last } else { Reply::count(count) })
+    view.update(key, Kind::SortedSet, &changes).map(drop)
 }
 
 pub(crate) fn zrem(view: &mut View<'_>, args: &[Bytes]) -> Outcome {

@@ -106,6 +106,21 @@ enum Content {
 }
 
 impl Slot {
+    /// Every change of a key goes through here, so that its count of writes and the view's `changed_bytes` stay right.
+    #[inline]
+    fn change<T>(
+        &mut self,
+        changed_bytes: &mut usize,
+        is_changed: bool,
+        change: impl FnOnce(&mut Option<Item>) -> T,
+    ) -> T {
+        *changed_bytes -= self.changed_bytes();
+        let result = change(&mut self.item);
+        (self.is_changed, self.writes) = (is_changed, self.writes.wrapping_add(is_changed.into()));
+        *changed_bytes += self.changed_bytes();
+        result
+    }
+
     fn changed_bytes(&self) -> usize {
         self.item.as_ref().filter(|_| self.is_changed).map_or(0, Item::bytes)
     }
@@ -147,6 +162,14 @@ impl Item {
         match &self.content {
             Content::Encoded(bytes) if is_expiring(self.kind, bytes) => Some(bytes),
             Content::Encoded(_) | Content::Decoded(_) | Content::StringHead(_) => None,
+        }
+    }
+
+    /// The entries that [`View::entries`] has decoded.
+    fn decoded(&self) -> &Entries {
+        match &self.content {
+            Content::Decoded(entries) => entries,
+            Content::Encoded(_) | Content::StringHead(_) => &entries::NONE,
         }
     }
 
@@ -374,7 +397,7 @@ impl<'a> View<'a> {
             self.work.charge(bytes.len());
             item.content = Content::Decoded(Entries::decode(bytes.clone()).ok_or(DAMAGED)?);
         }
-        Ok(self.decoded(key))
+        Ok(item.decoded())
     }
 
     /// The entries of a collection that is stored as one value, prepared for a command that looks up `lookups` names.
@@ -386,17 +409,26 @@ impl<'a> View<'a> {
         {
             self.work.charge(entries.expect_lookups(lookups));
         }
-        Ok(self.decoded(key))
+        Ok(self.item(key).map_or(&entries::NONE, Item::decoded))
     }
 
-    /// Deletes a key. Returns its entries, which [`View::entries`] must have decoded, and its expiry.
-    pub(super) fn take_entries(&mut self, key: &Bytes) -> (Entries, Option<u64>) {
-        match self.take(key) {
-            Some(Item { content: Content::Decoded(entries), expiry_ms, .. }) => (entries, expiry_ms),
-            Some(Item { content: Content::Encoded(_) | Content::StringHead(_), .. }) | None => {
-                (Entries::new(), None)
+    /// Changes a key's entries, which [`View::entries`] must have decoded. A missing collection is created, and one that
+    /// ends up empty is deleted.
+    pub(super) fn change_entries(&mut self, key: &Bytes, kind: Kind, change: impl FnOnce(&mut Entries)) {
+        let Some(slot) = self.place(key).map(|at| &mut self.slots[at]).filter(|slot| slot.item.is_some())
+        else {
+            let mut entries = Entries::new();
+            change(&mut entries);
+            return self.put(key, Item::collection(kind, entries, None));
+        };
+        slot.change(&mut self.changed_bytes, true, |item| {
+            if let Some(Item { content: Content::Decoded(entries), .. }) = item {
+                change(entries);
+                if entries.is_empty() {
+                    *item = None;
+                }
             }
-        }
+        });
     }
 
     /// Adds to `target` and then removes from another key. If the removal fails, `target` is restored.
@@ -476,14 +508,6 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The entries that [`View::entries`] has decoded for a key.
-    fn decoded(&self, key: &[u8]) -> &Entries {
-        match self.item(key).map(|item| &item.content) {
-            Some(Content::Decoded(entries)) => entries,
-            Some(Content::Encoded(_) | Content::StringHead(_)) | None => &entries::NONE,
-        }
-    }
-
     pub(crate) fn page_cache(&self) -> Option<&'a PageCache<'a>> {
         self.page_cache
     }
@@ -530,6 +554,7 @@ impl<'a> View<'a> {
         expiry_ms.is_some_and(|expiry_ms| expiry_ms <= self.now_ms)
     }
 
+    #[inline]
     pub(super) fn place(&self, key: &[u8]) -> Option<usize> {
         match self.index.is_empty() {
             true => self.slots.iter().position(|slot| slot.key == key),
@@ -547,17 +572,11 @@ impl<'a> View<'a> {
         self.slots.len() - 1
     }
 
-    /// Replaces a key's value and expiry, and returns the old ones. Every replacement goes through here, so that the
-    /// counts of writes and of changed bytes stay right.
+    /// Replaces a key's value and expiry, and returns the old ones.
+    #[inline]
     fn swap(&mut self, key: &Bytes, item: Option<Item>, is_changed: bool) -> Option<Item> {
         let at = self.place(key).unwrap_or_else(|| self.add_slot(key));
-        let slot = &mut self.slots[at];
-        self.changed_bytes -= slot.changed_bytes();
-        let old = std::mem::replace(&mut slot.item, item);
-        slot.is_changed = is_changed;
-        slot.writes = slot.writes.wrapping_add(is_changed.into());
-        self.changed_bytes += slot.changed_bytes();
-        old
+        self.slots[at].change(&mut self.changed_bytes, is_changed, |old| std::mem::replace(old, item))
     }
 }
 

@@ -4,7 +4,8 @@
 //! A node's new body (its encoded items) may have any size. The parent merges it with a neighbour or splits it into
 //! pages.
 
-use super::node::{self, HEIGHT_MAX, Item, Node, Order, Sheaf, Spot, is_short};
+use super::node::{self, HEIGHT_MAX, Item, Node, Order, Sheaf};
+use super::path::InPlace;
 use super::read::overlapping;
 use super::{Fault, Patience};
 use crate::prefixed::write_prefixed;
@@ -48,10 +49,11 @@ impl Sheaf<'_> {
         old: &mut Vec<Bytes>,
     ) -> Result<Vec<u8>, Fault> {
         if let [put] = puts
-            && is_short(&put.key)
-            && !node.body.is_empty()
+            && let Some(path) = self.descend((node, order), &put.key)?
+            && let InPlace::Done(body) = self.put_in_place((node, order), &path, put.entry.as_deref())?
         {
-            return self.put_one((node, order), put, old);
+            old.extend(path.entry);
+            return Ok(body.unwrap_or_else(|| node.body.to_vec()));
         }
         let items = node.items()?;
         if node.height == 0 || items.is_empty() {
@@ -87,39 +89,6 @@ impl Sheaf<'_> {
         self.assemble((node.height, order), parts)
     }
 
-    /// A fast path of [`put`](Self::put) for a single change: it replaces one item's bytes, unless a child must be
-    /// merged or split.
-    fn put_one<'a>(
-        &mut self,
-        (node, order): (&'a Node, Order),
-        put: &Put,
-        old: &mut Vec<Bytes>,
-    ) -> Result<Vec<u8>, Fault> {
-        let Spot { item, bytes, .. } = node.locate(order, &put.key)?;
-        let mut out = Vec::with_capacity(node.body.len() + put.entry.as_ref().map_or(0, Bytes::len) + 8);
-        out.extend_from_slice(&node.body[..bytes.start]);
-        if let Some(item) = item.filter(|_| node.height > 0) {
-            let (child, replaced) = (self.child(node.height, &item)?, old.len());
-            let body = self.put((&child, order), std::slice::from_ref(put), old)?;
-            let bytes_max = self.bytes_max((child.height, order));
-            if body == child.body {
-                return Ok(node.body.to_vec());
-            }
-            let count = item.count + usize::from(put.entry.is_some()) - (old.len() - replaced);
-            if count == 0 || !((bytes_max / 4).max(1)..=bytes_max).contains(&body.len()) {
-                let mut body = Some(body);
-                let part = |own: Item<'a>| (own, body.take_if(|_| std::ptr::eq(own.raw, item.raw)));
-                return self.assemble((node.height, order), node.items()?.into_iter().map(part).collect());
-            }
-            node::write_child(&mut out, count, self.write(Some(item.page), child.height, &body)?, item.text);
-        } else {
-            old.extend(item.map(|item| node.body.slice_ref(item.text)));
-            put.entry.iter().for_each(|entry| write_prefixed(&mut out, entry));
-        }
-        out.extend_from_slice(&node.body[bytes.end..]);
-        Ok(out)
-    }
-
     /// Returns a node's body after a splice. `start` is the position of the node's first entry.
     pub(super) fn splice(
         &mut self,
@@ -127,19 +96,24 @@ impl Sheaf<'_> {
         mut start: usize,
         Splice { height, removed, mut added }: Splice<'_>,
     ) -> Result<Vec<u8>, Fault> {
-        let (items, end) = (node.items()?, start + node.count);
-        if node.height <= height || items.is_empty() {
+        let (mut rest, end) = (&node.body[..], start + node.count);
+        if node.height <= height || rest.is_empty() {
             let mut body = Vec::with_capacity(node.body.len() + added.map_or(0, |(_, items)| items.len()));
-            for item in items {
+            while start < end {
+                let item = node::take_item(node.height, &mut rest)?.ok_or(Fault::Damaged)?;
                 body.extend_from_slice(added.take_if(|(at, _)| *at <= start).unwrap_or_default().1);
                 if overlapping(removed, start..start + item.count).is_empty() {
                     body.extend_from_slice(item.raw);
                 }
                 start += item.count;
             }
+            if start != end || !rest.is_empty() {
+                return Err(Fault::Damaged);
+            }
             body.extend_from_slice(added.unwrap_or_default().1);
             return self.lift(order, height..node.height, body);
         }
+        let items = node.items()?;
         let (mut parts, mut patience) = (Vec::with_capacity(items.len()), Patience::default());
         for item in items {
             let span = start..start + item.count;
@@ -311,7 +285,7 @@ impl Sheaf<'_> {
     }
 
     /// The most bytes of a page. Each pop from a queue writes a leaf of its list, so the leaves of lists are smaller.
-    fn bytes_max(&self, (height, order): (u8, Order)) -> usize {
+    pub(super) fn bytes_max(&self, (height, order): (u8, Order)) -> usize {
         (self.page_cache.page_bytes() / if (height, order) == (0, Order::Places) { 2 } else { 1 }).max(1)
     }
 }

@@ -35,14 +35,14 @@ pub(super) const FORMAT: u8 = 2;
 const MIDDLE: usize = 2;
 /// The index of the tree of names, which hashes, sets and sorted sets have. Only a sorted set has the tree of scores.
 pub(super) const NAMES: usize = 0;
-const SCORES: usize = 1;
+pub(super) const SCORES: usize = 1;
 
 /// An opened collection that is stored in pages. It must be dropped after any of its methods has failed.
 ///
 /// Its methods take and return entries in the same format as a small collection that is stored as one value.
 #[derive(Debug)]
 pub(crate) struct Paged<'a> {
-    kind: Kind,
+    pub(super) kind: Kind,
     id: u64,
     /// An estimate of the entries' bytes. Removed entries count with the average size, since they may never be read.
     pub(super) bytes: usize,
@@ -81,7 +81,7 @@ pub fn reachable(key: &[u8], kind: Kind, value: &Bytes, source: &dyn Pages) -> O
             for item in node.items().ok()?.iter().filter(|_| node.height > 0) {
                 page_cache.start_over();
                 nodes.push(sheaf.child(node.height, item).ok()?);
-                keys.push(Bytes::copy_from_slice(sheaf.key(item.page)));
+                keys.push(sheaf.name().key(item.page));
             }
         }
     }

@@ -51,9 +51,9 @@ pub(crate) fn copy_pages(
     let to = PageName { owner: target, id: page_cache.new_id() };
     let (mut numbers, mut patience) = (pages_below_head(source, kind, head), Patience::default());
     while let Some(number) = numbers.pop() {
-        if let Some(page) = patience.bear(page_cache.get(&from.key(number)))? {
+        if let Some(page) = patience.bear(page_cache.read(from, number))? {
             numbers.extend(pages_below(&page));
-            page_cache.set(to.key(number), Some(page), true)?;
+            page_cache.write((to, number), Some(page), true)?;
         }
     }
     patience.end().map(|()| with_collection_id(kind, head, to.id))

@@ -3,10 +3,13 @@
 //! | file | owns |
 //! |---|---|
 //! | this one | where pages come from, and the changes that one atomic step makes to them |
+//! | `table` | the pages that the step has used, and the log that undoes its changes |
 //! | `name` | a page's key |
 //! | `node` | a page's bytes |
 //! | `read`, `edit` | searching and changing one tree |
+//! | `path` | the same for one key, in place |
 //! | `head` | the key's own value, and the trees of each kind of collection |
+//! | `element` | looking up or changing one name in those trees |
 //! | `links` | which pages a head or a page refers to, for mirrors and for copies |
 //! | `stream` | the same for a stream |
 //! | `string` | a large string, whose pages have a fixed size and form no tree |
@@ -16,14 +19,17 @@
 //! endless work.
 
 mod edit;
+mod element;
 mod fields;
 mod head;
 mod links;
 mod name;
 mod node;
+mod path;
 mod read;
 pub(super) mod stream;
 mod string;
+mod table;
 #[cfg(test)]
 mod tests;
 
@@ -44,8 +50,8 @@ use crate::step::StepLimits;
 use bytes::Bytes;
 use gtstore_protocol::limits::CARRIED_BYTES_MAX;
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
-use twox_hash::XxHash3_64;
+use std::ops::Range;
+use table::{SlotId, Table};
 
 /// The least number of bytes that is charged for reading a page. Finding a page takes as long as scanning this many
 /// bytes.
@@ -108,11 +114,14 @@ pub(super) enum Fault {
     ElementTooLarge,
 }
 
-/// The pages as the commands of one atomic operation see them, including their uncommitted changes.
+/// The pages as the commands of one atomic operation see them, including their uncommitted changes. The source is asked
+/// once for each page that it has.
 pub struct PageCache<'a> {
     source: &'a dyn Pages,
     limits: StepLimits,
-    changes: RefCell<Changes>,
+    table: RefCell<Table>,
+    /// A buffer for the items that a change in place inserts, which is kept to save allocations.
+    new_items: RefCell<Vec<u8>>,
     effort: RefCell<Effort>,
     is_late: Cell<bool>,
     /// The keyspace events of the commands that use this cache; `None` while keyspace notifications are off.
@@ -122,29 +131,13 @@ pub struct PageCache<'a> {
 /// The work that has been spent on pages. An undo does not lower it.
 #[derive(Default)]
 struct Effort {
-    /// The distinct pages that have been read, each by a hash of its key. `read_bytes` is their total size.
-    read: BTreeSet<u64>,
+    /// The bytes of the distinct pages that have been read.
     read_bytes: usize,
     /// The bytes of the pages that the present command has visited, with repetitions.
     visited_bytes: usize,
     steps: usize,
     /// The bytes of the largest page so far, if that is a large element.
     largest_bytes: usize,
-}
-
-#[derive(Default)]
-struct Changes {
-    pages: BTreeMap<Bytes, Change>,
-    /// The undo log: each written page's key, with the uncommitted change that the write has replaced, if any.
-    undo: Vec<(Bytes, Option<Change>)>,
-    bytes: usize,
-}
-
-struct Change {
-    /// The page's new bytes; `None` deletes the page.
-    page: Option<Bytes>,
-    /// The page did not exist before the present commands.
-    is_new: bool,
 }
 
 /// A state of a [`PageCache`] to which it can return.
@@ -157,7 +150,8 @@ impl<'a> PageCache<'a> {
         Self {
             source,
             limits: source.limits(),
-            changes: RefCell::default(),
+            table: RefCell::default(),
+            new_items: RefCell::default(),
             effort: RefCell::default(),
             is_late: Cell::new(false),
             journal: None,
@@ -192,34 +186,29 @@ impl<'a> PageCache<'a> {
 
     /// An upper bound on the bytes that the changed pages take in a Paxos proposal.
     pub fn written_bytes(&self) -> usize {
-        self.changes.borrow().bytes
+        self.table.borrow().written_bytes()
     }
 
     pub fn mark(&self) -> Bookmark {
-        Bookmark(self.changes.borrow().undo.len(), self.journal().map_or(0, Journal::len))
+        Bookmark(self.table.borrow().mark(), self.journal().map_or(0, Journal::len))
     }
 
     /// Undoes the page changes and drops the keyspace events since a bookmark.
     pub fn undo(&self, mark: Bookmark) {
         self.journal.iter().for_each(|journal| journal.truncate(mark.1));
-        let changes = &mut *self.changes.borrow_mut();
-        while changes.undo.len() > mark.0
-            && let Some((key, before)) = changes.undo.pop()
-        {
-            changes.swap(key, before);
-        }
+        self.table.borrow_mut().undo(mark.0);
     }
 
     /// Takes back all changes, and resets the work that was counted, as in a new cache.
     pub fn start_over(&self) {
         self.journal.iter().for_each(|journal| journal.truncate(0));
-        self.changes.take();
+        self.table.take();
         self.effort.take();
     }
 
-    /// The changed pages by their keys; none for one that is deleted.
+    /// The changed pages by their keys, in an order that depends only on the commands; none for one that is deleted.
     pub fn into_changes(self) -> impl Iterator<Item = (Bytes, Option<Bytes>)> + use<> {
-        self.changes.into_inner().pages.into_iter().map(|(key, change)| (key, change.page))
+        self.table.into_inner().into_changes()
     }
 
     /// A page to send to another node; `None` if it is missing or [not in memory yet](Self::is_late).
@@ -262,45 +251,91 @@ impl<'a> PageCache<'a> {
     }
 
     fn get(&self, key: &[u8]) -> Result<Bytes, Fault> {
-        let effort = &mut *self.effort.borrow_mut();
-        if effort.visited_bytes > VISITS_MAX * effort.beside_largest(self.limits.read_bytes()) {
-            return Err(Fault::ReadsTooMuch);
-        }
-        let changed = self.changes.borrow().pages.get(key).map(|change| change.page.clone());
-        let is_changed = changed.is_some();
-        let page =
-            changed.map_or_else(|| self.source.get(key), |page| page.map_or(Page::Missing, Page::Here));
-        let bytes = if let Page::Here(bytes) = &page { bytes.len() } else { 0 }.max(READ_BYTES_MIN);
-        effort.note_size(bytes);
-        effort.visited_bytes += bytes;
-        effort.steps += VISITED_BYTE_STEPS * bytes;
-        if !is_changed {
-            effort.count_once(key, bytes, self.limits)?;
-        }
-        match page {
-            Page::Here(bytes) => Ok(bytes),
-            Page::Missing => Err(Fault::Damaged),
-            Page::Later => {
-                self.is_late.set(true);
-                Err(Fault::Later)
-            }
-        }
+        let (name, number) = PageName::of(key).zip(PageName::number_of(key)).ok_or(Fault::Damaged)?;
+        self.read(name, number)
     }
 
     fn set(&self, key: Bytes, page: Option<Bytes>, is_new: bool) -> Result<(), Fault> {
+        let (name, number) = PageName::of(&key).zip(PageName::number_of(&key)).ok_or(Fault::Damaged)?;
+        self.write((name, number), page, is_new)
+    }
+
+    fn read(&self, name: PageName<'_>, number: u64) -> Result<Bytes, Fault> {
+        let table = &mut *self.table.borrow_mut();
+        let (slot, _) = self.visit(table, name, number)?;
+        table.page(slot).map(|page| table.share(slot, page)).ok_or(Fault::Damaged)
+    }
+
+    /// Replaces or deletes a page. `is_new` says that it has not existed before.
+    fn write(
+        &self,
+        (name, number): (PageName<'_>, u64),
+        page: Option<Bytes>,
+        is_new: bool,
+    ) -> Result<(), Fault> {
         let bytes = page.as_ref().map_or(0, Bytes::len);
         if bytes > self.limits.page_bytes_max() {
             return Err(Fault::ElementTooLarge);
         }
-        let (changes, effort) = (&mut *self.changes.borrow_mut(), &mut *self.effort.borrow_mut());
-        effort.note_size(bytes);
+        let table = &mut *self.table.borrow_mut();
+        let slot = table.slot(name, number);
+        table.write(slot, page, is_new);
+        self.effort.borrow_mut().note_size(bytes);
+        self.count_write(table)
+    }
+
+    /// Replaces a range of the bytes of a page that was visited, and that holds no large element before or after.
+    fn edit(&self, table: &mut Table, slot: SlotId, range: Range<usize>, bytes: &[u8]) -> Result<(), Fault> {
+        table.edit(slot, range, bytes);
+        self.count_write(table)
+    }
+
+    /// Counts a visit to a page, and gets it from the source if this is the first. Returns its slot, which has no page
+    /// if the step has deleted it, and the bytes that were charged.
+    fn visit(&self, table: &mut Table, name: PageName<'_>, number: u64) -> Result<(SlotId, usize), Fault> {
+        let effort = &mut *self.effort.borrow_mut();
+        if effort.visited_bytes > VISITS_MAX * effort.beside_largest(self.limits.read_bytes()) {
+            return Err(Fault::ReadsTooMuch);
+        }
+        let slot = table.slot(name, number);
+        if table.knows(slot) {
+            return Ok((slot, effort.count_visit(table.page(slot))));
+        }
+        let page = match self.source.get(table.key(slot)) {
+            Page::Here(page) => Ok(page),
+            Page::Missing => Err(Fault::Damaged),
+            Page::Later => Err(Fault::Later),
+        };
+        let bytes = effort.count_visit(page.as_deref().ok());
+        if !table.is_counted(slot) {
+            if effort.read_bytes + bytes > effort.beside_largest(self.limits.read_bytes()) {
+                return Err(Fault::ReadsTooMuch);
+            }
+            effort.read_bytes += bytes;
+        }
+        let fault = page.as_ref().err().copied();
+        self.is_late.set(self.is_late() || fault == Some(Fault::Later));
+        table.note_read(slot, page.ok());
+        fault.map_or(Ok((slot, bytes)), Err)
+    }
+
+    fn count_write(&self, table: &Table) -> Result<(), Fault> {
+        let effort = &mut *self.effort.borrow_mut();
         effort.steps += WRITE_STEPS;
-        let is_new = is_new || changes.pages.get(&key).is_some_and(|change| change.is_new);
-        let before =
-            changes.swap(key.clone(), (page.is_some() || !is_new).then_some(Change { page, is_new }));
-        changes.undo.push((key, before));
         let bytes_max = self.limits.bytes(effort.beside_largest(PAGES_WRITTEN_BYTES_MAX));
-        if changes.bytes > bytes_max { Err(Fault::WritesTooMuch) } else { Ok(()) }
+        if table.written_bytes() > bytes_max { Err(Fault::WritesTooMuch) } else { Ok(()) }
+    }
+
+    /// Counts earlier visits of this command once more.
+    fn count_visits(&self, bytes: usize) {
+        self.effort.borrow_mut().add_visited(bytes);
+    }
+
+    /// Takes back the count of visits that this command is about to repeat.
+    fn uncount_visits(&self, bytes: usize) {
+        let effort = &mut *self.effort.borrow_mut();
+        effort.visited_bytes -= bytes;
+        effort.steps -= VISITED_BYTE_STEPS * bytes;
     }
 }
 
@@ -323,34 +358,17 @@ impl Effort {
         bytes_max + 2 * self.largest_bytes
     }
 
-    fn count_once(&mut self, key: &[u8], bytes: usize, limits: StepLimits) -> Result<(), Fault> {
-        let hash = XxHash3_64::oneshot(key);
-        if !self.read.contains(&hash) {
-            if self.read_bytes + bytes > self.beside_largest(limits.read_bytes()) {
-                return Err(Fault::ReadsTooMuch);
-            }
-            self.read.insert(hash);
-            self.read_bytes += bytes;
-        }
-        Ok(())
+    /// Returns the bytes that are charged.
+    fn count_visit(&mut self, page: Option<&[u8]>) -> usize {
+        let bytes = page.map_or(0, <[u8]>::len).max(READ_BYTES_MIN);
+        self.note_size(bytes);
+        self.add_visited(bytes);
+        bytes
     }
-}
 
-impl Changes {
-    fn swap(&mut self, key: Bytes, change: Option<Change>) -> Option<Change> {
-        let key_bytes = key.len();
-        let weight = |change: &Option<Change>| {
-            let bytes =
-                |change: &Change| ENTRY_BYTES + key_bytes + change.page.as_ref().map_or(0, Bytes::len);
-            change.as_ref().map_or(0, |change| bytes(change).max(WRITTEN_BYTES_MIN))
-        };
-        self.bytes += weight(&change);
-        let before = match change {
-            Some(change) => self.pages.insert(key, change),
-            None => self.pages.remove(&key),
-        };
-        self.bytes -= weight(&before);
-        before
+    fn add_visited(&mut self, bytes: usize) {
+        self.visited_bytes += bytes;
+        self.steps += VISITED_BYTE_STEPS * bytes;
     }
 }
 

@@ -12,6 +12,7 @@ use gtstore_protocol::ring::tag_beside;
 use gtstore_protocol::wire::peer::Address;
 
 const NUMBER_BYTES: usize = 6;
+pub(super) const NUMBER_MAX: u64 = (1 << (8 * NUMBER_BYTES)) - 1;
 const NUMBER_AT: usize = Address::PREFIX.len() + 5 + size_of::<u64>();
 /// The longest key whose collection can have pages.
 pub(super) const OWNER_BYTES_MAX: usize = KEY_BYTES_MAX - NUMBER_AT - NUMBER_BYTES;
@@ -65,6 +66,11 @@ pub fn owner_of(key: &[u8]) -> &[u8] {
 pub(crate) fn is_page_of(key: &[u8], owner: &[u8]) -> bool {
     let is_beside = |name: PageName<'_>| name.first_key()[..NUMBER_AT] == key[..NUMBER_AT];
     PageName::of(key).is_some_and(|name| name.owner == owner && is_beside(name))
+}
+
+/// The collection's key, in a key that [`PageName`] has made.
+pub(super) fn owner_in(key: &[u8]) -> &[u8] {
+    &key[NUMBER_AT + NUMBER_BYTES..]
 }
 
 /// Turns the key of a page into that of another page of its collection.

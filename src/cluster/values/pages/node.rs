@@ -9,11 +9,12 @@
 //! separator of [`SEPARATOR_BYTES_MAX`] bytes may be truncated, so it cannot place a key that begins with it. The
 //! separator of a first child is never read.
 
-use super::name::{self, PageName};
+use super::name::PageName;
 use super::{Fault, PageCache};
 use crate::prefixed::{split_prefixed, write_prefixed};
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use gtstore_protocol::leb128;
+use smallvec::SmallVec;
 use std::cmp::Ordering;
 use std::ops::Range;
 
@@ -22,6 +23,8 @@ pub(super) const SEPARATOR_BYTES_MAX: usize = 64;
 pub(super) const HASH_BYTES: usize = 4;
 /// A height that no real tree reaches. It bounds the depth of recursion.
 pub(super) const HEIGHT_MAX: u8 = 48;
+/// A search among children compares one separator in this many, and then those between two of them.
+const STRIDE: usize = 8;
 
 /// How the entries of a tree are ordered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -72,8 +75,8 @@ pub(super) struct Spot<'a> {
 #[derive(Debug)]
 pub(super) struct Sheaf<'a> {
     pub(super) page_cache: &'a PageCache<'a>,
-    /// The key of the page that was last used. Only its number changes from page to page.
-    key: Vec<u8>,
+    id: u64,
+    owner: SmallVec<[u8; 48]>,
     /// The number for the next new page.
     pub(super) next: u64,
 }
@@ -109,52 +112,25 @@ impl Node {
     pub(super) fn items(&self) -> Result<Vec<Item<'_>>, Fault> {
         Some(items(self.height, &self.body)?).filter(|items| total(items) == self.count).ok_or(Fault::Damaged)
     }
-
-    /// Finds where a key belongs in this node. The key must satisfy [`is_short`]. The search stops at that position, so
-    /// a command on one element avoids the list that [`items`](Self::items) allocates.
-    pub(super) fn locate(&self, order: Order, key: &[u8]) -> Result<Spot<'_>, Fault> {
-        let (mut rest, mut spot, mut passed) = (&self.body[..], Spot { item: None, bytes: 0..0, rank: 0 }, 0);
-        while let Some(item) = take_item(self.height, &mut rest)? {
-            let (start, end) = (spot.bytes.end, self.body.len() - rest.len());
-            if self.height > 0 {
-                if start > 0 && key.iter().lt(item.text) {
-                    break;
-                }
-                spot = Spot { item: Some(item), bytes: start..end, rank: passed };
-            } else {
-                // Compare the raw bytes first. Most entries differ from the key early on, so there is no need to find
-                // where the entry's key ends and its value begins.
-                let differing =
-                    item.text.iter().zip(key).map(|(own, wanted)| own.cmp(wanted)).find(|it| it.is_ne());
-                match differing.unwrap_or_else(|| order.key(item.text).len().cmp(&key.len())) {
-                    Ordering::Less => spot = Spot { item: None, bytes: end..end, rank: passed + 1 },
-                    Ordering::Equal => spot = Spot { item: Some(item), bytes: start..end, rank: passed },
-                    Ordering::Greater => break,
-                }
-            }
-            passed += item.count;
-            if passed > self.count || (rest.is_empty() && passed < self.count) {
-                return Err(Fault::Damaged);
-            }
-        }
-        if self.body.is_empty() && self.count > 0 { Err(Fault::Damaged) } else { Ok(spot) }
-    }
 }
 
 impl<'a> Sheaf<'a> {
     pub(super) fn new(page_cache: &'a PageCache<'a>, name: PageName<'_>, next: u64) -> Self {
-        Self { page_cache, key: name.first_key(), next }
+        Self { page_cache, id: name.id, owner: SmallVec::from_slice(name.owner), next }
+    }
+
+    pub(super) fn name(&self) -> PageName<'_> {
+        PageName { owner: &self.owner, id: self.id }
     }
 
     /// The child that an item of a node of this height refers to.
     pub(super) fn child(&mut self, height: u8, item: &Item<'_>) -> Result<Node, Fault> {
-        let page_cache = self.page_cache;
-        let page = page_cache.get(self.key(item.page))?;
-        match page.first() {
-            Some(&own) if Some(own) == height.checked_sub(1) => {
-                Ok(Node { height: own, count: item.count, body: page.slice(1..) })
+        let mut body = self.page_cache.read(self.name(), item.page)?;
+        match body.try_get_u8() {
+            Ok(own) if Some(own) == height.checked_sub(1) => {
+                Ok(Node { height: own, count: item.count, body })
             }
-            Some(_) | None => Err(Fault::Damaged),
+            Ok(_) | Err(_) => Err(Fault::Damaged),
         }
     }
 
@@ -162,23 +138,89 @@ impl<'a> Sheaf<'a> {
     pub(super) fn write(&mut self, page: Option<u64>, height: u8, body: &[u8]) -> Result<u64, Fault> {
         let number = page.unwrap_or(self.next);
         self.next += u64::from(page.is_none());
-        let key = Bytes::copy_from_slice(self.key(number));
-        self.page_cache.set(key, Some([&[height], body].concat().into()), page.is_none()).map(|()| number)
+        let bytes = Some([&[height], body].concat().into());
+        self.page_cache.write((self.name(), number), bytes, page.is_none()).map(|()| number)
     }
 
     pub(super) fn delete(&mut self, page: u64) -> Result<(), Fault> {
-        let key = Bytes::copy_from_slice(self.key(page));
-        self.page_cache.set(key, None, false)
-    }
-
-    pub(super) fn key(&mut self, page: u64) -> &[u8] {
-        name::renumber(&mut self.key, page);
-        &self.key
+        self.page_cache.write((self.name(), page), None, false)
     }
 }
 
+/// Finds where a key belongs in the body of a leaf that has `count` entries.
+pub(super) fn locate_entry<'a>(
+    (body, count): (&'a [u8], usize),
+    order: Order,
+    key: &[u8],
+) -> Result<Spot<'a>, Fault> {
+    let wanted =
+        key.first_chunk().copied().unwrap_or_else(|| std::array::from_fn(|at| *key.get(at).unwrap_or(&0)));
+    let (wanted, mut at, mut rank) = (u64::from_be_bytes(wanted), 0, 0);
+    loop {
+        // An entry is below the key if the eight bytes after its length are. That also holds if they reach beyond the
+        // entry's key, since that key is then a prefix of the wanted one.
+        while let Some(&[length @ ..0x80, ref first @ ..]) = body.get(at..).and_then(<[u8]>::first_chunk::<9>)
+            && u64::from_be_bytes(*first) < wanted
+        {
+            (at, rank) = (at + 1 + usize::from(length), rank + 1);
+        }
+        let item = take_item(0, &mut body.get(at..).ok_or(Fault::Damaged)?)?;
+        match item.map(|item| (item.raw.len(), order.key(item.text).cmp(key))) {
+            Some((bytes, Ordering::Less)) => (at, rank) = (at + bytes, rank + 1),
+            Some((bytes, Ordering::Equal)) if rank < count => {
+                return Ok(Spot { item, bytes: at..at + bytes, rank });
+            }
+            Some((_, Ordering::Greater)) if rank < count => {
+                return Ok(Spot { item: None, bytes: at..at, rank });
+            }
+            None if rank == count => return Ok(Spot { item: None, bytes: at..at, rank }),
+            Some(_) | None => return Err(Fault::Damaged),
+        }
+    }
+}
+
+/// Finds the last child whose separator is not above a key, in the body of an inner node with `count` entries below it.
+pub(super) fn locate_child<'a>((body, count): (&'a [u8], usize), key: &[u8]) -> Result<Spot<'a>, Fault> {
+    let (mut rest, mut rank) = (body, 0);
+    while let Some((ahead, passed)) = skip_children(rest)
+        && take_item(1, &mut &ahead[..])?.is_some_and(|child| child.text <= key)
+    {
+        (rest, rank) = (ahead, rank + passed);
+    }
+    let Some(mut child) = take_item(1, &mut rest)? else {
+        return if count == 0 { Ok(Spot { item: None, bytes: 0..0, rank }) } else { Err(Fault::Damaged) };
+    };
+    let end = loop {
+        let (end, passed) = (body.len() - rest.len(), rank + child.count);
+        match take_item(1, &mut rest)? {
+            Some(next) if passed < count && next.text <= key => (child, rank) = (next, passed),
+            Some(_) if passed < count => break end,
+            None if passed == count => break end,
+            Some(_) | None => return Err(Fault::Damaged),
+        }
+    };
+    Ok(Spot { item: Some(child), bytes: end - child.raw.len()..end, rank })
+}
+
+/// Passes over [`STRIDE`] children by their lengths. Returns the rest of the body and the number of entries below them,
+/// or `None` if there are fewer children or one has over 16,383 entries.
+#[inline]
+fn skip_children(body: &[u8]) -> Option<(&[u8], usize)> {
+    let (mut at, mut passed) = (0, 0);
+    for _ in 0..STRIDE {
+        let &[length @ ..0x80, low, high] = body.get(at..at + 3)? else { return None };
+        passed += match (low, high) {
+            (..0x80, _) => usize::from(low),
+            (_, ..0x80) => usize::from(low & 0x7f) | usize::from(high) << 7,
+            _ => return None,
+        };
+        at += 1 + usize::from(length);
+    }
+    Some((body.get(at..)?, passed))
+}
+
 pub(super) fn items(height: u8, mut body: &[u8]) -> Result<Vec<Item<'_>>, Fault> {
-    let mut items = Vec::with_capacity((body.len() / 6).min(256));
+    let mut items = Vec::with_capacity((body.len() / if height == 0 { 24 } else { 6 }).min(256));
     while let Some(item) = take_item(height, &mut body)? {
         items.push(item);
     }
@@ -196,12 +238,6 @@ pub(super) fn take_item<'a>(height: u8, body: &mut &'a [u8]) -> Result<Option<It
     let raw = std::mem::replace(body, rest);
     let item = Item { raw: &raw[..raw.len() - rest.len()], text, count: count as usize, page };
     if count == 0 { Err(Fault::Damaged) } else { Ok(Some(item)) }
-}
-
-/// Whether separators alone decide where a key belongs. That is so if the key is too short to begin with a truncated
-/// separator.
-pub(super) fn is_short(key: &[u8]) -> bool {
-    key.len() < SEPARATOR_BYTES_MAX
 }
 
 pub(super) fn total(items: &[Item<'_>]) -> usize {
@@ -227,10 +263,13 @@ pub(super) fn leaf(entries: &[Bytes]) -> Vec<u8> {
 }
 
 /// Reads a number of at most 49 bits, so that sums of a few cannot overflow.
-#[inline]
+#[inline(always)]
 pub(super) fn take_number(bytes: &mut &[u8]) -> Result<u64, Fault> {
-    let (number, rest) =
-        leb128::split(bytes).filter(|(number, _)| *number < 1 << 49).ok_or(Fault::Damaged)?;
+    let (number, rest) = match *bytes {
+        [low @ ..0x80, rest @ ..] => (u64::from(*low), rest),
+        [low, high @ ..0x80, rest @ ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, rest),
+        _ => leb128::split(bytes).filter(|(number, _)| *number < 1 << 49).ok_or(Fault::Damaged)?,
+    };
     *bytes = rest;
     Ok(number)
 }

@@ -1,6 +1,6 @@
 //! Finds entries in a tree, by position or by key. Each search visits a page once, however many entries it is for.
 
-use super::node::{Item, Node, Order, SEPARATOR_BYTES_MAX, Sheaf, Spot, is_short};
+use super::node::{Item, Node, Order, SEPARATOR_BYTES_MAX, Sheaf, take_item};
 use super::{Fault, Patience};
 use bytes::Bytes;
 use std::ops::Range;
@@ -20,23 +20,28 @@ impl Sheaf<'_> {
         &mut self,
         node: &Node,
         mut start: usize,
-        ranges: &[Range<usize>],
+        mut ranges: &[Range<usize>],
         out: &mut Vec<Bytes>,
     ) -> Result<(), Fault> {
-        let mut patience = Patience::default();
-        for item in node.items()? {
-            let ranges = overlapping(ranges, start..start + item.count);
-            match (ranges, node.height) {
-                ([], _) => {}
-                (_, 0) => out.push(node.body.slice_ref(item.text)),
-                (_, height) => {
-                    patience
-                        .bear(self.child(height, &item).and_then(|it| self.read(&it, start, ranges, out)))?;
-                }
+        let (mut rest, end, mut patience) = (&node.body[..], start + node.count, Patience::default());
+        ranges = overlapping(ranges, start..end);
+        while let Some(item) = take_item(node.height, &mut rest)? {
+            let span = start..start + item.count;
+            if span.end > end {
+                return Err(Fault::Damaged);
             }
-            start += item.count;
+            if ranges.first().is_some_and(|range| range.start < span.end) {
+                if node.height == 0 {
+                    out.push(node.body.slice_ref(item.text));
+                } else {
+                    let child = self.child(node.height, &item);
+                    patience.bear(child.and_then(|child| self.read(&child, start, ranges, out)))?;
+                }
+                ranges = &ranges[ranges.iter().take_while(|range| range.end <= span.end).count()..];
+            }
+            start = span.end;
         }
-        patience.end()
+        if start == end { patience.end() } else { Err(Fault::Damaged) }
     }
 
     /// Appends where each of some ascending keys belongs. The node's first entry is at `start`.
@@ -48,14 +53,9 @@ impl Sheaf<'_> {
         out: &mut Vec<Found>,
     ) -> Result<(), Fault> {
         if let [key] = keys
-            && is_short(key.as_ref())
+            && let Some(path) = self.descend((node, order), key.as_ref())?
         {
-            let Spot { item, rank, .. } = node.locate(order, key.as_ref())?;
-            if let Some(item) = item.filter(|_| node.height > 0) {
-                let child = self.child(node.height, &item)?;
-                return self.seek((&child, order), start + rank, keys, out);
-            }
-            out.push(Found { rank: start + rank, entry: item.map(|item| node.body.slice_ref(item.text)) });
+            out.push(Found { rank: start + path.rank, entry: path.entry });
             return Ok(());
         }
         let items = node.items()?;

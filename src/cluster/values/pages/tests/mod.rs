@@ -9,9 +9,10 @@ use crate::reply::Reply;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::ring::hash_slot;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 mod fields;
+mod in_place;
 mod steps;
 mod streams;
 mod strings;
@@ -29,6 +30,10 @@ struct Shard {
     cold: BTreeSet<Bytes>,
     asked: RefCell<Vec<Bytes>>,
     attempts: usize,
+    /// The key of each page that was given to commands.
+    reads: RefCell<Vec<Bytes>>,
+    /// The work that was counted for commands that ran together.
+    steps: usize,
     /// The bytes that the commands have written, including 100 bytes of overhead for each register.
     written_bytes: usize,
 }
@@ -39,7 +44,9 @@ impl Pages for Shard {
             self.asked.borrow_mut().push(key.clone());
             return Page::Later;
         }
-        self.pages.get(key).cloned().map_or(Page::Missing, Page::Here)
+        let Some((key, page)) = self.pages.get_key_value(key) else { return Page::Missing };
+        self.reads.borrow_mut().push(key.clone());
+        Page::Here(page.clone())
     }
 
     fn new_id(&self) -> u64 {
@@ -57,7 +64,7 @@ impl Shard {
     }
 
     fn run(&mut self, line: &str) -> Reply {
-        let call = Call::parse(line.split(' ').map(|word| word.to_owned().into()).collect()).unwrap();
+        let call = parse(line);
         loop {
             self.attempts += 1;
             let page_cache = PageCache::new(self);
@@ -72,20 +79,20 @@ impl Shard {
                 continue;
             }
             assert!(reply.fate().is_none() || heads.len() + pages.len() == 0, "{line:.80}: {reply:?}");
-            for (key, stored) in heads {
-                self.written_bytes += 100 + stored.as_ref().map_or(0, |stored| stored.bytes.len());
-                drop(if let Some(it) = stored { self.keys.insert(key, it) } else { self.keys.remove(&key) });
-            }
-            for (key, page) in pages {
-                self.written_bytes += 100 + page.as_ref().map_or(0, Bytes::len);
-                self.cold.remove(&key);
-                drop(if let Some(page) = page {
-                    self.pages.insert(key, page)
-                } else {
-                    self.pages.remove(&key)
-                });
-            }
+            self.store(heads, pages);
             return reply;
+        }
+    }
+
+    fn store(&mut self, heads: Vec<(Bytes, Option<Stored>)>, pages: Vec<(Bytes, Option<Bytes>)>) {
+        for (key, stored) in heads {
+            self.written_bytes += 100 + stored.as_ref().map_or(0, |stored| stored.bytes.len());
+            drop(if let Some(it) = stored { self.keys.insert(key, it) } else { self.keys.remove(&key) });
+        }
+        for (key, page) in pages {
+            self.written_bytes += 100 + page.as_ref().map_or(0, Bytes::len);
+            self.cold.remove(&key);
+            drop(if let Some(page) = page { self.pages.insert(key, page) } else { self.pages.remove(&key) });
         }
     }
 
@@ -132,6 +139,10 @@ impl Shard {
         needed.sort();
         assert!(needed.iter().eq(self.pages.keys()), "{} of {} pages", needed.len(), self.pages.len());
     }
+}
+
+fn parse(line: &str) -> Call {
+    Call::parse(line.split(' ').map(|word| word.to_owned().into()).collect()).unwrap()
 }
 
 fn items(reply: Reply) -> Vec<Reply> {

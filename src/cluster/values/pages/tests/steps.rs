@@ -29,8 +29,7 @@ struct Step {
 }
 
 fn calls(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<Call> {
-    let call = |line: &str| Call::parse(line.split(' ').map(|word| word.to_owned().into()).collect());
-    lines.into_iter().map(|line| call(line.as_ref()).unwrap()).collect()
+    lines.into_iter().map(|line| parse(line.as_ref())).collect()
 }
 
 impl Shard {

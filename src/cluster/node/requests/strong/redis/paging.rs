@@ -125,7 +125,8 @@ impl Leader {
         pages: impl IntoIterator<Item = (Key, Option<Bytes>)>,
         env: &Env,
     ) -> Result<PageChanges, Later> {
-        let mut changes = PageChanges::default();
+        let (mut changes, pages) = (PageChanges::default(), pages.into_iter());
+        changes.pages.reserve(pages.size_hint().1.unwrap_or(0));
         for (key, page) in pages {
             let shard = (keyspace, env.table().ok_or(Later::Never)?.sector_of(&key));
             self.open_page(HashedKey::new(shard, &key), env)?;
