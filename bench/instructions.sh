@@ -72,6 +72,8 @@ if $is_redis; then
         ;;
       job)
         job_load "$keys" 2>/dev/null || true
+        # A warm-up that was refused halfway has left a backlog.
+        await redis-cli -e -p "$leader" del '{jobs}:queue' '{jobs}:running'
         ops=$fifth count job job_load "$fifth"
         ;;
     esac

@@ -1,4 +1,4 @@
-"""The Redis loads of `memory.sh`. Each leaves KEYS keys of 16 bytes with values of 16 bytes.
+"""The Redis loads of `memory.sh`. Each leaves KEYS keys, fields or members of 16 bytes. Values have 16 bytes.
 
     memory.py NODE_OUTPUT KEYS KEYSPACE MIX
 """
@@ -47,5 +47,9 @@ elif mix == "deletes":
     send((f"DEL key:{number:012}" for number in range(0, 2 * keys, 2)), 1000)
 elif mix == "scores":
     send(beside_scores(), 20)
+elif mix == "fields":
+    send((f"HSET hash key:{number:012} {'v' * 16}" for number in range(keys)), 32)
+elif mix == "members":
+    send((f"ZADD board {random.randrange(keys)} key:{number:012}" for number in range(keys)), 32)
 else:
     sys.exit(f"there is no mix '{mix}'")

@@ -6,16 +6,17 @@
 # Each mix whose name contains --mix runs on a new node, and gives two figures for each key that is left. "Counted" is
 # the node's own figure for its keys and its cache. "Resident" is the growth of its anonymous memory. That includes
 # buffers and a table of recent writes, so few keys overstate it; `-- --memory-bytes 128MiB` makes those smaller.
-# Deleted keys take memory until they are reaped and compacted. So a mix may take up to --seconds to fall to 150 bytes,
+# Deleted keys take memory until they are reaped and compacted. So a mix may take up to --seconds to fall to its goal,
 # and "waited" says how long it took. The figures are read three seconds after that.
 #
-# The script exits with 1 if a figure is above 150.
+# The last two mixes count the fields of one hash and the members of one sorted set instead of keys. Their goals are 190
+# and 120 bytes, and that of the others is 150. The script exits with 1 if a figure is above its goal.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-keys=1000000 seconds=240 mix=''
+keys=1000000 seconds=240 mix='' goal=150
 parse_options --keys --seconds --mix='a part of a name' ... -- "$@"
 
 resident_kib() { awk '/^RssAnon/ { print $2 }' "/proc/${started[1]}/status"; }
@@ -40,7 +41,7 @@ print(sum(int(it.split()[1]) for it in lines if it.startswith(("gtstore_memory_k
 # Sets `resident` and `counted`, and fails if one is above the goal.
 is_small() {
   resident=$((($(resident_kib) - before) * 1024 / keys)) counted=$(($(counted_bytes) / keys))
-  [[ $resident -le 150 && $counted -le 150 ]]
+  [[ $resident -le $goal && $counted -le $goal ]]
 }
 
 # measure NAME COMMAND...: runs a mix, and prints its figures.
@@ -76,4 +77,6 @@ measure "Redis, 32 in flight" redis redis-0 pipeline
 measure "Redis, overwrites" redis redis-0 overwrites
 measure "Redis, half deleted" redis redis-0 deletes
 measure "Redis, beside ZADDs" redis redis-0 scores
+goal=190 measure "collection, hash" redis redis-0 fields
+goal=120 measure "collection, sorted set" redis redis-0 members
 [ $code = 0 ]
