@@ -150,3 +150,37 @@ fn no_bytes_in_a_page_cause_a_panic_when_it_is_changed_in_place() {
     }
     assert!(refusals > 300, "{refusals}");
 }
+
+/// Other stores have had these wrong in one of their encodings.
+#[test]
+fn conditions_on_scores_hold_in_pages_and_within_one_step() {
+    let (zero, one) = (Reply::Integer(0), Reply::Integer(1));
+    for (mut shard, member) in [(Shard::new(PAGE_BYTES), "m".into()), (ranking(), "m".repeat(70))] {
+        let script = [
+            ("ZADD z GT 10 M", one.clone()),
+            ("ZADD z GT CH 3 M", zero.clone()),
+            ("ZADD z LT INCR 1 M", Reply::Nil),
+            ("ZSCORE z M", Reply::Double(10.0)),
+            ("ZADD z -1 M -2 M", zero.clone()),
+            ("ZCOUNT z -inf (0", one.clone()),
+            ("ZREMRANGEBYSCORE z -inf (0", one.clone()),
+            ("ZADD z NX -3 M", one.clone()),
+            ("ZRANK z M", zero.clone()),
+        ];
+        let lines =
+            Vec::from_iter(script.iter().map(|it| (it.0.replace(" M", &format!(" {member}")), false)));
+        assert_eq!(shard.run_together(&lines), script.map(|(_, reply)| reply));
+        shard.sweep();
+    }
+}
+
+#[test]
+fn a_list_keeps_its_ttl_when_its_only_element_moves_within_it() {
+    for element in ["flat".into(), "p".repeat(2 * PAGE_BYTES)] {
+        let mut shard = Shard::new(PAGE_BYTES);
+        shard.run(&format!("LPUSH l {element}"));
+        shard.run("PEXPIRE l 1000");
+        assert_eq!(shard.run("RPOPLPUSH l l"), Reply::bulk(element));
+        assert_eq!(["LLEN l", "PTTL l"].map(|line| shard.run(line)), [1, 1000].map(Reply::Integer));
+    }
+}
