@@ -2,24 +2,22 @@
 #
 #   docker build -t gtstore .
 #
-# tools/package/image.sh makes the same image from a local build, without pulling anything.
+# Its programs are the optimised ones of tools/release.sh. tools/package/image.sh makes the same image from a local
+# build.
 
-# Any image with Rust 1.95 or later, a C compiler, binutils and glibc 2.34 or later.
+# Any Debian image with Rust 1.95 or later, rustup, a C compiler, binutils and glibc 2.34 or later. It needs neither
+# rustup nor Debian if it has redis-benchmark and the compiler's llvm-profdata.
 ARG RUST_IMAGE=rust:1.95-bookworm
 
-FROM ${RUST_IMAGE} AS skeleton
-WORKDIR /source
-COPY . .
-RUN tools/package/skeleton.sh /skeleton
-
 FROM ${RUST_IMAGE} AS build
+# What the profile needs, in a layer that no edit of the sources invalidates.
+RUN if ! command -v redis-benchmark; then \
+      apt-get update && apt-get install --yes --no-install-recommends redis-tools; \
+    fi
+RUN find "$(rustc --print sysroot)" -name llvm-profdata | grep . || rustup component add llvm-tools
 WORKDIR /source
-# The dependencies, in a layer that is cached until a Cargo.toml or Cargo.lock changes.
-COPY --from=skeleton /skeleton .
-RUN cargo build --release --locked --features tools --bin gtstore --bin gtstore-social
 COPY . .
-# Cargo goes by the times of files, and the sources may be older than the skeleton's build.
-RUN find bench src tools -name '*.rs' -exec touch {} + && tools/package/image-root.sh /image
+RUN tools/package/image-root.sh /image
 
 FROM scratch
 COPY --from=build /image/system /

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Builds the programs with profile-guided optimisation. They use about a tenth less CPU time per put than
-# those of `cargo build --release`.
+# those of `cargo build --release`. The image and the packages carry them.
 #
 #   tools/release.sh [DIR]      installs them in DIR, by default target/optimized
 #
 # The profile comes from a cluster under load on this machine. This needs an llvm-profdata of the compiler's LLVM
 # version: $LLVM_PROFDATA if set, otherwise the compiler's own, which is installed through rustup if missing (component
-# llvm-tools). RUSTFLAGS is honoured, for example -Ctarget-cpu=native to build for this machine only.
+# llvm-tools). RUSTFLAGS is honoured, for example -Ctarget-cpu=native to build for this machine only. The Redis
+# port is profiled only if redis-benchmark is installed.
 set -euo pipefail
 
 case "${1-}" in -*) sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0"; exit 2 ;; esac
@@ -14,7 +15,7 @@ case "${1-}" in -*) sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0"; exit 2 ;; esac
 out=${1:+$(realpath "$1")}
 cd "$(dirname "$0")/.."
 out=${out:-target/optimized}
-programs=(gtstore gtstore-manager gtstore-storage gtstore-load)
+programs=(gtstore gtstore-manager gtstore-storage gtstore-load gtstore-social)
 host=$(rustc -vV | sed -n 's/^host: //p')
 find_profdata() { find "$(rustc --print sysroot)" -name llvm-profdata -type f | head -n 1; }
 profdata=${LLVM_PROFDATA:-$(find_profdata)}
@@ -38,11 +39,12 @@ trap stop EXIT
 # the manual's figures were measured at that level, and build time matters less here.
 export CARGO_PROFILE_RELEASE_LTO=fat CARGO_PROFILE_RELEASE_OPT_LEVEL=3
 
-# build NAME FLAGS PROGRAM...: into target/NAME. With --target the flags do not reach build scripts.
+# build NAME FLAGS PROGRAM...: into target/NAME. With --target the flags do not reach build scripts. Both builds must
+# have the same features, or the names of their functions differ and the profile matches none.
 build() {
   local wanted=("${@:3}")
   RUSTFLAGS="${RUSTFLAGS-} $2" CARGO_TARGET_DIR=target/$1 \
-    cargo build --release --locked --package gtstore --target "$host" "${wanted[@]/#/--bin=}"
+    cargo build --release --locked --package gtstore --features tools --target "$host" "${wanted[@]/#/--bin=}"
 }
 
 echo "1 of 3: programs that count what they do" >&2
@@ -54,7 +56,7 @@ mkdir -p "$work"
 bin=target/profiled/$host/release
 "$bin/gtstore" dev --no-shell --any-ports -o json >"$work/cluster" &
 cluster=$!
-until grep -q manager "$work/cluster"; do
+until grep -qs manager "$work/cluster"; do
   kill -0 "$cluster"
   sleep 0.1
 done
@@ -86,13 +88,25 @@ if command -v redis-benchmark >/dev/null; then
     # shellcheck disable=SC2086
     redis-benchmark -p "$port" -t set,get,incr -n 40000 -r 100000 -q $options >"$work/load" 2>&1 || true
   done
-  redis-benchmark -p "$port" -t mset,lpush,hset -n 3000 -r 1000 -q >"$work/load" 2>&1 || true
+  redis-benchmark -p "$port" -t mset,lpush,lpop,hset,zadd -n 3000 -r 1000 -q >"$work/load" 2>&1 || true
+else
+  echo "redis-benchmark is not installed, so the Redis port is built without a profile, and may be slower" >&2
 fi
 # Workload f writes with the context of a read.
 for keyspace in os siblings; do
   train "$keyspace" --fill --workload f --distribution uniform --pipeline 16 --duration 3
 done
 train os --fill --key-prefix large: --keys 5000 --value-bytes 1KiB-16KiB --pipeline 16 --ops 100000
+# Bulk work has paths of its own, which would otherwise be optimised for size.
+seq -f 'key:%.0f' 100000 | sed 's/.*/&\t&/' >"$work/keys.tsv"
+"$bin/gtstore" keyspace create bulk >/dev/null
+"$bin/gtstore" keyspace create bulk-strong --strong >/dev/null
+for keyspace in bulk bulk-strong; do
+  "$bin/gtstore" -k "$keyspace" import "$work/keys.tsv" --quiet >/dev/null
+  "$bin/gtstore" -k "$keyspace" export - --quiet >/dev/null
+done
+"$bin/gtstore" backup create "$work/backup" --quiet >/dev/null
+"$bin/gtstore" backup restore "$work/backup" -k bulk-strong --as restored --quiet >/dev/null
 # Profile overload too: refusing requests must be cheap.
 "$bin/gtstore-load" --keyspace os --rate 400000 --duration 3 >"$work/load" 2>&1 || true
 stop

@@ -4,8 +4,8 @@
 #
 #   tools/package/build.sh [PROGRAMS [OUT]]
 #
-# PROGRAMS is a directory with gtstore and gtstore-load, such as target/optimized from tools/release.sh; without it they
-# are built. OUT is target/packages by default. $DEBFULLNAME and $DEBEMAIL name the package's maintainer.
+# PROGRAMS is a directory with gtstore and gtstore-load; without it tools/release.sh builds the optimised ones. OUT is
+# target/packages by default. $DEBFULLNAME and $DEBEMAIL name the package's maintainer.
 set -euo pipefail
 # shellcheck source=tools/package/common.sh
 . "$(dirname "$0")/common.sh"

@@ -25,17 +25,15 @@ need() {
   for program; do command -v "$program" >/dev/null || fail "$program is not installed"; done
 }
 
-# programs_in DIR PROGRAM...: prints the directory that has these programs. An empty DIR builds them for release.
+# programs_in DIR PROGRAM...: prints the directory that has these programs. An empty DIR builds the optimised ones.
 programs_in() {
-  local dir=$1 wanted=("${@:2}") program
+  local dir=$1 program
   if [ -z "$dir" ]; then
-    dir=${CARGO_TARGET_DIR:-$project/target}
-    cargo build --release --locked --manifest-path "$project/Cargo.toml" --target-dir "$dir" --features tools \
-      "${wanted[@]/#/--bin=}" >&2 || exit
-    dir+=/release
+    dir=$project/target/optimized
+    "$project/tools/release.sh" "$dir" >&2 || exit
   fi
-  for program in "${wanted[@]}"; do
-    [ -x "$dir/$program" ] || fail "$dir has no $program: cargo build --release --features tools --bin $program"
+  for program in "${@:2}"; do
+    [ -x "$dir/$program" ] || fail "$dir has no $program, which tools/release.sh builds"
   done
   realpath "$dir"
 }

@@ -3,8 +3,9 @@
 #
 #   tools/package/image-root.sh OUT [PROGRAMS]
 #
-# PROGRAMS is a directory with gtstore, and perhaps the example gtstore-social; without it both are built. The image
-# also gets this machine's /bin/sh, for set-up scripts, and the shared libraries that the programs need.
+# PROGRAMS is a directory with gtstore, and perhaps the example gtstore-social; without it tools/release.sh builds the
+# optimised ones. The image also gets this machine's /bin/sh, for set-up scripts, and the shared libraries that the
+# programs need.
 set -euo pipefail
 # shellcheck source=tools/package/common.sh
 . "$(dirname "$0")/common.sh"

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Makes the container image from a local build. It pulls nothing, so it needs no registry.
+# Makes the container image from a local build. It pulls no image, so it needs no registry.
 #
 #   tools/package/image.sh [PROGRAMS]
 #
-# PROGRAMS is a directory with gtstore, such as target/optimized of tools/release.sh. The example gtstore-social is
-# taken too if it is there. Without PROGRAMS both are built. The image is named $GTSTORE_IMAGE, by default gtstore,
-# as compose.yaml expects.
+# PROGRAMS is a directory with gtstore. The example gtstore-social is taken too if it is there. Without PROGRAMS,
+# tools/release.sh builds the optimised ones. The image is named $GTSTORE_IMAGE, by default gtstore, as compose.yaml
+# expects.
 set -euo pipefail
 # shellcheck source=tools/package/common.sh
 . "$(dirname "$0")/common.sh"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes a stand-in for the Rust image, to try the Dockerfile where no image can be pulled. It is a minimal Debian with
-# this machine's toolchain and the crates of Cargo.lock. Needs root, Docker and debootstrap.
+# this machine's toolchain and the crates of Cargo.lock. Needs root, Docker, debootstrap and rustup's llvm-tools.
 #
 #   tools/package/stand-in.sh
 #   docker build --network none --build-arg RUST_IMAGE=gtstore-rust-stand-in -t gtstore .
@@ -11,8 +11,10 @@ set -euo pipefail
 need docker cargo rustc
 
 root=$work/root
-debian_root "$root" gcc,libc6-dev
 sysroot=$(rustc --print sysroot)
+[ -n "$(find "$sysroot/lib" -name llvm-profdata)" ] ||
+  fail "llvm-profdata is not there: rustup component add llvm-tools"
+debian_root "$root" gcc,libc6-dev,redis-tools
 mkdir -p "$root"/{opt/rust/bin,opt/cargo}
 cp -a "$sysroot"/bin/{cargo,rustc} "$root/opt/rust/bin"
 cp -a "$sysroot/lib" "$root/opt/rust"
