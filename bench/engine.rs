@@ -328,6 +328,7 @@ impl Store {
                 index_file::build(&mut self.files, *segment, *end).expect("an index file");
                 (*id, Bytes::new())
             }
+            ReadRequest::Gather(_) => unreachable!("this benchmark reads nothing in bulk"),
             ReadRequest::Scan(stretch) | ReadRequest::Scrub(stretch) | ReadRequest::Value(stretch) => {
                 (stretch.id, read_stretch(&mut self.files, stretch).expect("read"))
             }

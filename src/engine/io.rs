@@ -74,6 +74,8 @@ pub enum DiskEvent {
 pub enum ReadRequest {
     /// Read a value that a request is waiting for.
     Value(Stretch),
+    /// Read many values that bulk work is waiting for.
+    Gather(Gather),
     /// A read for background work: compaction, or rescuing the records of a damaged segment.
     Scan(Stretch),
     /// Bytes read from the device, bypassing the page cache, to detect corruption.
@@ -125,6 +127,56 @@ impl Stretch {
                 log::warn!("{} cannot be read: {error}", FileName::Segment(self.segment).to_text());
                 Err(if is_lost(&error) { ReadFault::Damaged } else { ReadFault::Failed })
             }
+        }
+    }
+}
+
+/// Byte ranges that are read together. The result has their bytes one after another.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Gather {
+    /// The read's number, which each of its stretches has too.
+    pub id: ReadId,
+    /// The ranges, in the log's order.
+    pub stretches: Vec<Stretch>,
+}
+
+impl Gather {
+    /// The length of all ranges in bytes.
+    #[must_use]
+    pub fn length(&self) -> usize {
+        self.stretches.iter().map(|stretch| stretch.length as usize).sum()
+    }
+
+    /// Reads the ranges through `read`. The result ends with the first one that is cut short.
+    ///
+    /// # Errors
+    /// The read of a range fails.
+    pub fn read_with(
+        &self,
+        mut read: impl FnMut(&Stretch) -> Result<Bytes, ReadFault>,
+    ) -> Result<Bytes, ReadFault> {
+        if let [only] = &self.stretches[..] {
+            return read(only);
+        }
+        let mut all = Vec::with_capacity(self.length());
+        for stretch in &self.stretches {
+            let bytes = read(stretch)?;
+            all.extend_from_slice(&bytes);
+            if bytes.len() != stretch.length as usize {
+                break;
+            }
+        }
+        Ok(all.into())
+    }
+}
+
+impl ReadRequest {
+    /// The number by which the result names this request.
+    #[must_use]
+    pub fn id(&self) -> ReadId {
+        match self {
+            Self::Value(stretch) | Self::Scan(stretch) | Self::Scrub(stretch) => stretch.id,
+            Self::Gather(Gather { id, .. }) | Self::Index { id, .. } => *id,
         }
     }
 }

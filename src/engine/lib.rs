@@ -29,6 +29,7 @@
 mod changes;
 mod commit;
 mod forget;
+mod gather;
 mod index;
 pub mod inspect;
 mod io;
@@ -53,6 +54,7 @@ mod usage;
 mod write;
 
 pub use changes::Name;
+pub use gather::{BulkRead, ColdValues, Gathered};
 pub use index::HashedKey;
 pub use index::census::FIRST_UNCOUNTED;
 pub use index::matching::{Met, Search};
@@ -61,7 +63,7 @@ pub use index::prefetch::Prefetch;
 pub use index::recency::IdleKey;
 pub use index::tree::LEAVES;
 pub use index::weight::Weight;
-pub use io::{DiskEvent, DiskRequest, ReadDone, ReadId, ReadRequest, Stretch, Ticket, read_stretch};
+pub use io::{DiskEvent, DiskRequest, Gather, ReadDone, ReadId, ReadRequest, Stretch, Ticket, read_stretch};
 pub use log::index_file;
 pub use log::manifest::{Manifest, ManifestError};
 pub use log::record::{

@@ -28,6 +28,13 @@ pub(crate) const SPACE_PERCENT_MAX: u64 = 170;
 /// Bytes read at once for compaction and scrubbing: about a thousand small records, whose handling
 /// takes a millisecond of the loop.
 pub(crate) const SCAN_BYTES: u32 = 128 << 10;
+/// A gather of values for bulk work is closed at this many bytes, or this many stretches. The values of a backup's page
+/// then make several gathers, which the reader threads serve side by side.
+pub(crate) const GATHER_BYTES: usize = 128 << 10;
+pub(crate) const GATHER_STRETCHES_MAX: usize = 64;
+/// Two records are read as one stretch if at most this many bytes lie between them. Copying those bytes costs less than
+/// another system call, and they stay in memory as long as the values do.
+pub(crate) const GATHER_GAP_BYTES_MAX: u64 = 1024;
 /// Most cache chunks evicted per turn. This exceeds what one turn can read from sockets; a large value is one chunk.
 pub(crate) const CACHE_CHUNKS_PER_TURN: usize = 256;
 /// Chunks of small values that eviction may copy per turn to give them a second chance: up to ten milliseconds.

@@ -8,7 +8,7 @@
 //! waits.
 
 use super::pending::{Owner, RowId};
-use gtstore_engine::{Engine, Loaded, ReadDone, ReadFault, ReadId, Wanted};
+use gtstore_engine::{Engine, Gathered, Loaded, ReadDone, ReadFault, ReadId, Wanted};
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::client::Rejection;
 use std::collections::BTreeMap;
@@ -40,7 +40,11 @@ pub struct DiskWait {
 impl DiskWait {
     /// A wait for the `wanted` values. `loaded` has the values that earlier waits of the same step have read.
     pub fn new(waiter: Owner, loaded: &Loaded, wanted: &[Wanted], deadline: Instant) -> Self {
-        let reads = wanted.iter().map(|wanted| wanted.read).collect();
+        Self::for_reads(waiter, loaded, wanted.iter().map(|wanted| wanted.read).collect(), deadline)
+    }
+
+    /// Like [`new`](Self::new), for the values that these reads bring.
+    pub fn for_reads(waiter: Owner, loaded: &Loaded, reads: Vec<ReadId>, deadline: Instant) -> Self {
         Self { waiter, row: None, deadline, is_owed: false, loaded: loaded.clone(), reads, refused: None }
     }
 
@@ -81,14 +85,22 @@ impl DiskWaits {
     /// Passes a finished read to the engine. Returns the wait that it completes, if any.
     pub fn on_read(&mut self, done: ReadDone, engine: &mut Engine) -> Option<RowId> {
         let read = done.id;
-        // The engine's own reads, for compaction and scrub, give no value.
-        let (name, value) = engine.on_read(done)?;
+        let brought = match engine.on_gathered(&done) {
+            Some(gathered) => gathered,
+            None => {
+                // The engine's own reads, for compaction and scrub, give no value.
+                let (name, value) = engine.on_read(done)?;
+                value.map(|bytes| Gathered { values: vec![(name, bytes)], again: Vec::new() })
+            }
+        };
         let id = self.reads.remove(&read)?;
         let wait = self.waits.get_mut(&id)?;
         wait.reads.retain(|&awaited| awaited != read);
-        match value {
-            Ok(bytes) => {
-                wait.loaded.insert(name, bytes);
+        match brought {
+            Ok(Gathered { values, again }) => {
+                wait.loaded.extend(values);
+                self.reads.extend(again.iter().map(|&read| (read, id)));
+                wait.reads.extend(again);
             }
             Err(ReadFault::Busy) => wait.refused = Some(Rejection::Overloaded),
             // Retrying this disk is no use; another owner's may work.

@@ -1,7 +1,8 @@
 //! Disk reads in flight: their purpose, and the segments that must be kept for them.
 
+use crate::gather::ColdValue;
 use crate::index::outline::Location;
-use crate::{ReadId, ReadRequest, Stretch};
+use crate::{Gather, ReadId, ReadRequest, Stretch};
 use gtstore_protocol::types::{Dot, Key, Shard};
 use std::collections::BTreeMap;
 
@@ -10,6 +11,8 @@ use std::collections::BTreeMap;
 pub(crate) struct Reads {
     last: u64,
     under_way: BTreeMap<ReadId, Purpose>,
+    /// The values of each gather, in the log's order.
+    gathers: BTreeMap<ReadId, Vec<ColdValue>>,
     /// The number of reads in flight, by segment. A segment is not removed while it has any.
     touching: BTreeMap<u64, u32>,
     indexing: bool,
@@ -61,6 +64,24 @@ impl Reads {
         id
     }
 
+    /// Queues a read of these stretches, which hold these values, and returns its id.
+    pub(crate) fn gather(&mut self, mut stretches: Vec<Stretch>, values: Vec<ColdValue>) -> ReadId {
+        self.last += 1;
+        let id = ReadId(self.last);
+        stretches.iter_mut().for_each(|stretch| stretch.id = id);
+        segments_of(&values).for_each(|segment| *self.touching.entry(segment).or_default() += 1);
+        self.gathers.insert(id, values);
+        self.wanted.push(ReadRequest::Gather(Gather { id, stretches }));
+        id
+    }
+
+    /// Completes a gather and returns its values; `None` for any other id.
+    pub(crate) fn gathered(&mut self, id: ReadId) -> Option<Vec<ColdValue>> {
+        let values = self.gathers.remove(&id)?;
+        segments_of(&values).for_each(|segment| self.release(segment));
+        Some(values)
+    }
+
     /// Reads a stretch of a segment in the background.
     pub(crate) fn scan(
         &mut self,
@@ -96,13 +117,17 @@ impl Reads {
         if matches!(purpose, Purpose::Index { .. }) {
             self.indexing = false;
         }
-        if let Some(left) = self.touching.get_mut(&purpose.segment()) {
+        self.release(purpose.segment());
+        Some(purpose)
+    }
+
+    fn release(&mut self, segment: u64) {
+        if let Some(left) = self.touching.get_mut(&segment) {
             *left -= 1;
             if *left == 0 {
-                self.touching.remove(&purpose.segment());
+                self.touching.remove(&segment);
             }
         }
-        Some(purpose)
     }
 
     /// Whether an index file is being written.
@@ -119,4 +144,9 @@ impl Reads {
     pub(crate) fn take_wanted(&mut self) -> impl Iterator<Item = ReadRequest> {
         std::mem::take(&mut self.wanted).into_iter()
     }
+}
+
+/// The segments of values that are in the log's order.
+fn segments_of(values: &[ColdValue]) -> impl Iterator<Item = u64> {
+    values.chunk_by(|a, b| a.segment == b.segment).map(|of_segment| of_segment[0].segment)
 }

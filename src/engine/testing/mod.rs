@@ -15,6 +15,9 @@ pub fn carry_out_read(storage: &mut impl Storage, request: &ReadRequest) -> Read
         ReadRequest::Value(stretch) | ReadRequest::Scan(stretch) | ReadRequest::Scrub(stretch) => {
             ReadDone { id: stretch.id, result: read_stretch(storage, &stretch) }
         }
+        ReadRequest::Gather(ref gather) => {
+            ReadDone { id: gather.id, result: gather.read_with(|stretch| read_stretch(storage, stretch)) }
+        }
         ReadRequest::Index { id, segment, end } => {
             let built = index_file::build(storage, segment, end);
             ReadDone { id, result: built.map(|()| Bytes::new()).map_err(ReadFault::from) }

@@ -1,5 +1,6 @@
 //! Tests of the engine on a simulated disk, with injected bit flips.
 
+mod gather;
 mod memory;
 mod model;
 mod prefixes;

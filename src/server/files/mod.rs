@@ -354,6 +354,15 @@ pub(super) fn forget_cached(file: &File, offset: u64, length: u64) {
     }
 }
 
+/// Has the kernel begin to read a range into the page cache, without waiting for it.
+pub(super) fn expect(file: &File, offset: u64, length: u64) {
+    if let Some(length) = NonZeroU64::new(length)
+        && let Err(error) = rustix::fs::fadvise(file, offset, Some(length), Advice::WillNeed)
+    {
+        log::debug!("a file cannot be read ahead: {error}");
+    }
+}
+
 /// Reads `length` bytes at `offset`, or fewer at the end of the file.
 pub(super) fn read(file: &File, offset: u64, length: usize) -> io::Result<Bytes> {
     // No more is allocated than the file has.

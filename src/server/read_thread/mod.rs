@@ -1,7 +1,7 @@
 //! Disk reads that block neither the event loop nor the log thread.
 //!
 //! ```text
-//! Value --in the page cache--> answered by the loop itself, without blocking
+//! Value, Gather --in the page cache--> answered by the loop itself, without blocking
 //!   '-----else--> value readers ----------------> done, and the loop is woken
 //! Scan, Index --> one background reader, of low priority --^
 //! ```
@@ -16,7 +16,7 @@ mod open_files;
 #[cfg(test)]
 mod tests;
 
-use super::files::{Files, forget_cached, read};
+use super::files::{Files, expect, forget_cached, read};
 use crate::limits::{
     BACKGROUND_READS_MAX, LARGE_READ_WAIT_MS, READ_AT_ONCE_BYTES_MAX, READ_TURN_BYTES_MAX, VALUE_READS_MAX,
 };
@@ -93,7 +93,7 @@ impl Readers {
             prepare();
             while let Some(queued) = queue.pop() {
                 let done = match queued.is_stale() {
-                    true => ReadDone { id: id_of(&queued.request), result: Err(ReadFault::Busy) },
+                    true => ReadDone { id: queued.request.id(), result: Err(ReadFault::Busy) },
                     false => carry_out(&open_files, &mut files, &queued.request),
                 };
                 // Fails only if the event loop has exited.
@@ -110,14 +110,18 @@ impl Readers {
     /// Submits a read. Returns the result directly on a page cache hit or a full queue.
     pub(crate) fn submit(&mut self, request: ReadRequest) -> Option<ReadDone> {
         let queue = match &request {
-            ReadRequest::Value(stretch) => match self.read_at_once(stretch) {
+            ReadRequest::Value(stretch) => match self.read_at_once(std::slice::from_ref(stretch)) {
                 Some(bytes) => return Some(ReadDone { id: stretch.id, result: Ok(bytes) }),
+                None => &self.values,
+            },
+            ReadRequest::Gather(gather) => match self.read_at_once(&gather.stretches) {
+                Some(bytes) => return Some(ReadDone { id: gather.id, result: Ok(bytes) }),
                 None => &self.values,
             },
             ReadRequest::Scan(_) | ReadRequest::Scrub(_) | ReadRequest::Index { .. } => &self.background,
         };
         // Callers have their own caps, usually below the queue's.
-        queue.push(request).map(|request| ReadDone { id: id_of(&request), result: Err(ReadFault::Busy) })
+        queue.push(request).map(|request| ReadDone { id: request.id(), result: Err(ReadFault::Busy) })
     }
 
     /// Passes each read completed since the last call to `each`.
@@ -150,9 +154,9 @@ impl Readers {
         }
     }
 
-    /// Reads a range if all of it is in the page cache. Never blocks, not even to open a file.
-    fn read_at_once(&mut self, stretch: &Stretch) -> Option<Bytes> {
-        let length = usize::try_from(stretch.length).ok()?;
+    /// Reads ranges into one buffer if all of them are in the page cache. Never blocks, not even to open a file.
+    fn read_at_once(&mut self, stretches: &[Stretch]) -> Option<Bytes> {
+        let length: usize = stretches.iter().map(|stretch| stretch.length as usize).sum();
         if !self.can_read_at_once
             || length > READ_AT_ONCE_BYTES_MAX
             || self.at_once_bytes >= self.turn_bytes_max
@@ -160,13 +164,23 @@ impl Readers {
             return None;
         }
         self.at_once_bytes += length;
-        let file = self.open_files.known(stretch.segment)?;
         let mut bytes = vec![0; length];
-        let flags = ReadWriteFlags::NOWAIT;
-        match rustix::io::preadv2(&*file, &mut [IoSliceMut::new(&mut bytes)], stretch.offset()?, flags) {
-            Ok(count) if count == length => Some(bytes.into()),
+        let mut rest = &mut bytes[..];
+        for of_segment in stretches.chunk_by(|a, b| a.segment == b.segment) {
+            let file = self.open_files.known(of_segment[0].segment)?;
+            for stretch in of_segment {
+                self.fill_at_once(&file, stretch.offset()?, rest.split_off_mut(..stretch.length as usize)?)?;
+            }
+        }
+        Some(bytes.into())
+    }
+
+    /// Fills a buffer from the page cache; `None` if that lacks some of the bytes.
+    fn fill_at_once(&mut self, file: &File, offset: u64, buffer: &mut [u8]) -> Option<()> {
+        let length = buffer.len();
+        match rustix::io::preadv2(file, &mut [IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT) {
             // Leave short reads to a reader thread, which finds the cause.
-            Ok(_) => None,
+            Ok(count) => (count == length).then_some(()),
             Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => {
                 log::debug!("the file system cannot read without waiting: every read is handed over");
                 self.can_read_at_once = false;
@@ -192,28 +206,34 @@ fn stand_back() {
     }
 }
 
-fn id_of(request: &ReadRequest) -> gtstore_engine::ReadId {
-    match request {
-        ReadRequest::Value(stretch) | ReadRequest::Scan(stretch) | ReadRequest::Scrub(stretch) => stretch.id,
-        ReadRequest::Index { id, .. } => *id,
-    }
-}
-
 fn carry_out(open_files: &OpenFiles, files: &mut Files, request: &ReadRequest) -> ReadDone {
+    let read_stretch = |stretch: &Stretch| {
+        stretch.read_with(|offset, length| {
+            let Some(file) = open_files.open(stretch.segment)? else { return Ok(None) };
+            if matches!(request, ReadRequest::Scrub(_)) {
+                forget_cached(&file, offset, length as u64);
+            }
+            read_twice(&file, offset, length).map(Some)
+        })
+    };
     let result = match request {
-        ReadRequest::Value(stretch) | ReadRequest::Scan(stretch) | ReadRequest::Scrub(stretch) => stretch
-            .read_with(|offset, length| {
-                let Some(file) = open_files.open(stretch.segment)? else { return Ok(None) };
-                if matches!(request, ReadRequest::Scrub(_)) {
-                    forget_cached(&file, offset, length as u64);
+        ReadRequest::Value(stretch) | ReadRequest::Scan(stretch) | ReadRequest::Scrub(stretch) => {
+            read_stretch(stretch)
+        }
+        ReadRequest::Gather(gather) => {
+            // Name all stretches first, so that the device can fetch them side by side. A fault shows in the reads.
+            for stretch in &gather.stretches {
+                if let (Ok(Some(file)), Some(offset)) = (open_files.open(stretch.segment), stretch.offset()) {
+                    expect(&file, offset, stretch.length.into());
                 }
-                read_twice(&file, offset, length).map(Some)
-            }),
+            }
+            gather.read_with(read_stretch)
+        }
         ReadRequest::Index { segment, end, .. } => {
             index_file::build(files, *segment, *end).map(|()| Bytes::new()).map_err(ReadFault::from)
         }
     };
-    ReadDone { id: id_of(request), result }
+    ReadDone { id: request.id(), result }
 }
 
 /// Reads a range, and retries once on EIO. That error can come from a brief failover of the storage path, and not only
@@ -285,11 +305,15 @@ impl Queue {
         let idle = |inbox: &mut Inbox| (inbox.requests.is_empty() || inbox.room == 0) && !inbox.closed;
         let mut inbox = self.bell.wait_while(self.inbox(), idle).unwrap_or_else(PoisonError::into_inner);
         let queued = if inbox.closed { None } else { inbox.requests.pop_front() }?;
-        if let ReadRequest::Value(stretch) = &queued.request
-            && !queued.is_stale()
-        {
-            inbox.room = inbox.room.saturating_sub(stretch.length as usize);
-        }
+        let bytes = match &queued.request {
+            ReadRequest::Value(stretch) if !queued.is_stale() => stretch.length as usize,
+            ReadRequest::Gather(gather) => gather.length(),
+            ReadRequest::Value(_)
+            | ReadRequest::Scan(_)
+            | ReadRequest::Scrub(_)
+            | ReadRequest::Index { .. } => 0,
+        };
+        inbox.room = inbox.room.saturating_sub(bytes);
         Some(queued)
     }
 

@@ -82,6 +82,19 @@ fn a_value_in_the_page_cache_is_there_at_once() {
 }
 
 #[test]
+fn a_gather_has_its_stretches_one_after_another_up_to_one_that_is_cut_short() {
+    let mut bench = Bench::new();
+    // The first read opens the file in a thread, and later ones may be served at once.
+    for last_length in [2, 2, 9] {
+        let stretches =
+            [(0, 3), (8, 5), (14, last_length)].map(|(from, length)| bench.stretch(0, from, length));
+        let gather = gtstore_engine::Gather { id: ReadId(0), stretches: stretches.into() };
+        let done = bench.readers.submit(ReadRequest::Gather(gather));
+        assert_eq!(done.unwrap_or_else(|| bench.wait()).result.unwrap(), "sixbytesok");
+    }
+}
+
+#[test]
 fn a_read_ends_where_the_segment_does_however_much_is_asked_for() {
     let mut bench = Bench::new();
     for _ in 0..2 {

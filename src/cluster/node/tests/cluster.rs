@@ -8,7 +8,7 @@ use crate::tests::{CLUSTER, options, settled, table};
 use crate::{Node, Options};
 use gtstore_engine::testing::SimDisk;
 use gtstore_engine::{
-    DiskEvent, FileName, LogWriter, ReadDone, ReadRequest, SEGMENT_HEADER_BYTES, Storage, Votes, read_stretch,
+    DiskEvent, FileName, LogWriter, ReadDone, ReadRequest, SEGMENT_HEADER_BYTES, Storage, Votes,
 };
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::Planted;
@@ -519,11 +519,11 @@ impl Cluster {
                     self.send(own, Input::Disk(event));
                 }
             }
-            Output::Read(ReadRequest::Value(stretch) | ReadRequest::Scan(stretch)) => {
-                let result = read_stretch(&mut self.host(id).disk, &stretch);
+            Output::Read(read @ (ReadRequest::Value(_) | ReadRequest::Gather(_) | ReadRequest::Scan(_))) => {
+                let result = gtstore_engine::testing::carry_out_read(&mut self.host(id).disk, &read).result;
                 let result =
                     if self.host(id).is_rotten { Err(gtstore_engine::ReadFault::Damaged) } else { result };
-                self.send(own, Input::Read(ReadDone { id: stretch.id, result }));
+                self.send(own, Input::Read(ReadDone { id: read.id(), result }));
             }
             Output::Page { page, .. } => self.page = Some(page),
             Output::Channels(events) => self.published.extend(events),

@@ -331,11 +331,15 @@ fn indebted(table: &Table) -> (Stage, ReadRequest) {
 
 #[test]
 fn a_debt_whose_copy_cannot_be_read_waits_for_it_to_be_mended_and_ends_where_nobody_mends_it() {
-    let unreadable = |request: &ReadRequest| {
-        Input::Read(ReadDone { id: read_id(request), result: Err(ReadFault::Damaged) })
+    // The gather fails, and then the read of the value by itself.
+    let fail = |stage: &mut Stage, gather: &ReadRequest| {
+        let unreadable = |id| Input::Read(ReadDone { id, result: Err(ReadFault::Damaged) });
+        stage.tell(unreadable(gather.id()));
+        let alone = stage.wanted().remove(0);
+        stage.tell(unreadable(alone.id()));
     };
     let (mut stage, wanted) = indebted(&four());
-    stage.tell(unreadable(&wanted));
+    fail(&mut stage, &wanted);
     assert_eq!((stage.owed(3).hints, stage.owed(3).dropped), (1, 0), "other owners mend the copy");
     // Once node 1 no longer owns the shard, anti-entropy does not repair its copy.
     let mut table = four();
@@ -344,7 +348,7 @@ fn a_debt_whose_copy_cannot_be_read_waits_for_it_to_be_mended_and_ends_where_nob
     table.sectors[at].conf_epoch = Epoch(2);
     table.sectors[at].slots = settled(&[2, 3, 4]);
     let (mut stage, wanted) = indebted(&table);
-    stage.tell(unreadable(&wanted));
+    fail(&mut stage, &wanted);
     assert_eq!((stage.owed(3).hints, stage.owed(3).dropped), (0, 1));
     assert!(stage.node.hints_add_up());
 }

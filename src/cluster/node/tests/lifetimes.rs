@@ -1,7 +1,7 @@
 //! Tests of values that are read from the disk, and of values that expire.
 
 use super::*;
-use gtstore_engine::{Kind, index_file, read_stretch};
+use gtstore_engine::Kind;
 use gtstore_protocol::wire::Vitals;
 use gtstore_protocol::wire::peer::Heartbeat;
 
@@ -76,16 +76,8 @@ impl Stage {
         let synced = DiskEvent::Synced(self.writer.synced());
         self.node.handle(now, Input::Disk(synced), &mut self.out);
         for request in reads {
-            let (id, result) = match request {
-                ReadRequest::Value(stretch) | ReadRequest::Scan(stretch) | ReadRequest::Scrub(stretch) => {
-                    (stretch.id, read_stretch(&mut self.disk, &stretch))
-                }
-                ReadRequest::Index { id, segment, end } => {
-                    let built = index_file::build(&mut self.disk, segment, end);
-                    (id, built.map(|()| Bytes::new()).map_err(ReadFault::from))
-                }
-            };
-            self.node.handle(now, Input::Read(ReadDone { id, result }), &mut self.out);
+            let done = gtstore_engine::testing::carry_out_read(&mut self.disk, &request);
+            self.node.handle(now, Input::Read(done), &mut self.out);
             // End the turn after each read, so that one key's value has left memory when the next key's value arrives.
             self.node.handle(now, Input::TurnEnd { is_calm: true }, &mut self.out);
         }

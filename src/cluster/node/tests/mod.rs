@@ -643,13 +643,6 @@ fn read_after_a_restart(table: &Table) -> (Stage, ReadRequest) {
     (stage, wanted.remove(0))
 }
 
-fn read_id(request: &ReadRequest) -> gtstore_engine::ReadId {
-    match request {
-        ReadRequest::Value(stretch) | ReadRequest::Scan(stretch) | ReadRequest::Scrub(stretch) => stretch.id,
-        ReadRequest::Index { id, .. } => *id,
-    }
-}
-
 /// The write that node 1 coordinated before its restart, as another owner stores it.
 fn first_write() -> Object {
     let mut identity = Identity { node: NodeId(1), ..Identity::default() };
@@ -664,7 +657,7 @@ fn first_write() -> Object {
 fn a_copy_that_cannot_be_read_is_not_served_and_is_mended_by_the_read_that_met_it() {
     let table = table(1, settled(&[1, 2, 3]));
     let (mut stage, wanted) = read_after_a_restart(&table);
-    let done = ReadDone { id: read_id(&wanted), result: Err(ReadFault::Damaged) };
+    let done = ReadDone { id: wanted.id(), result: Err(ReadFault::Damaged) };
     stage.tell(Input::Read(done));
     let (second, third) = (stage.asked(2), stage.asked(3));
     assert_eq!((second.len(), third.len()), (1, 1), "our own copy was counted");
@@ -681,7 +674,7 @@ fn a_copy_that_cannot_be_read_is_not_served_and_is_mended_by_the_read_that_met_i
 fn a_disk_that_gives_an_error_is_asked_once_and_what_it_holds_is_not_written_off() {
     let table = table(1, settled(&[1, 2, 3]));
     let (mut stage, wanted) = read_after_a_restart(&table);
-    let done = ReadDone { id: read_id(&wanted), result: Err(ReadFault::Failed) };
+    let done = ReadDone { id: wanted.id(), result: Err(ReadFault::Failed) };
     stage.tell(Input::Read(done));
     assert_eq!(stage.wanted(), [], "the same is read over and over");
     assert_eq!((stage.asked(2).len(), stage.asked(3).len()), (1, 1), "others have to make up for it");
@@ -694,7 +687,7 @@ fn a_disk_that_gives_an_error_is_asked_once_and_what_it_holds_is_not_written_off
 fn an_owner_that_holds_the_same_as_a_copy_that_cannot_be_read_is_asked_for_all_of_it() {
     let (mut stage, wanted) = read_after_a_restart(&table(1, settled(&[1, 2, 3])));
     let (request, _) = stage.asked(2).remove(0);
-    let done = ReadDone { id: read_id(&wanted), result: Err(ReadFault::Failed) };
+    let done = ReadDone { id: wanted.id(), result: Err(ReadFault::Failed) };
     stage.tell(Input::Read(done));
     stage.asked(3);
     // Node 2 was sent the digest before the local disk read failed, so it replies "the same" without a value.
@@ -756,7 +749,7 @@ fn what_a_put_holds_while_it_waits_for_the_disk_is_counted() {
     stage.ask(request.clone());
     let wanted = stage.wanted();
     assert_eq!(stage.node.requests.held_bytes, request.payload_bytes());
-    stage.tell(Input::Read(ReadDone { id: read_id(&wanted[0]), result: Err(ReadFault::Busy) }));
+    stage.tell(Input::Read(ReadDone { id: wanted[0].id(), result: Err(ReadFault::Busy) }));
     assert_eq!(
         (stage.told(), stage.node.requests.held_bytes),
         (Some(DataResult::Refused(Reason::Overloaded)), 0)

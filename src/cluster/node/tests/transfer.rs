@@ -119,11 +119,11 @@ fn a_turn_reads_the_values_of_one_large_chunk_however_many_receivers_wait() {
     stage.sync();
     let mut reads = Vec::new();
     for _ in 0..TRANSFER_RETRY_MS {
-        reads.push(stage.wanted().iter().filter(|read| matches!(read, ReadRequest::Value(_))).count());
+        reads.push(stage.wanted().iter().filter(|read| matches!(read, ReadRequest::Gather(_))).count());
         stage.later(1);
     }
     reads.retain(|&count| count > 0);
-    assert_eq!(reads, [KEYS; SECTORS as usize]);
+    assert_eq!(reads, [1; SECTORS as usize], "records that were written in a row make one gather");
 }
 
 #[test]

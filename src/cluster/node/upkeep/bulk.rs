@@ -7,7 +7,7 @@ use crate::env::Env;
 use crate::io::Lane;
 use crate::limits::{BULK_WAIT_MS_MAX, BULK_WAIT_MS_MIN};
 use crate::pending::{Owner, RowId, Task, Wait};
-use gtstore_engine::{Fetched, Loaded, Outline, Wanted};
+use gtstore_engine::{BulkRead, ColdValues, Loaded, Outline};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, NodeId, Shard};
 use gtstore_protocol::version::Object;
@@ -21,7 +21,7 @@ pub(super) const ENTRY_OVERHEAD_BYTES: usize = 64;
 pub(super) struct Batch {
     pub(super) entries: Vec<(Key, Object)>,
     /// Values that must come from the disk first. The batch is then collected again.
-    on_disk: Vec<Wanted>,
+    on_disk: ColdValues,
 }
 
 impl Batch {
@@ -38,17 +38,17 @@ impl Batch {
         loaded: &Loaded,
         env: &mut Env,
     ) -> bool {
-        match env.replica.engine.read(shelf, name, |_| true, loaded) {
-            Fetched::Whole(object) => self.entries.push((key.clone(), object)),
-            Fetched::OnDisk(wanted) => self.on_disk.extend(wanted),
-            Fetched::Absent => {}
+        let Some(outline) = env.replica.engine.outline(shelf, name) else { return true };
+        match env.replica.engine.read_in_bulk((shelf, name), &outline, loaded, &mut self.on_disk) {
+            BulkRead::Whole(object) => self.entries.push((key.clone(), object)),
+            BulkRead::Cold => {}
             // Have the leader write the unreadable key again. If the other owners have reaped it, anti-entropy has no
             // copy to heal it with.
-            Fetched::Unreadable if shelf.0.is_strong() => {
+            BulkRead::Unreadable if shelf.0.is_strong() => {
                 env.replica.voter.ask_rewrite(shelf, name);
                 return false;
             }
-            Fetched::Unreadable => return false,
+            BulkRead::Unreadable => return false,
         }
         true
     }
@@ -64,10 +64,8 @@ impl Batch {
     }
 
     /// Waits for the values that are on the disk. The task gets them in an event for the returned row.
-    pub(super) fn load(&self, task: Task, loaded: &Loaded, env: &mut Env) -> RowId {
-        // Wait as long as allowed: no disk read is lost, and a slow disk that is asked again only gets slower.
-        let deadline = env.now().after_ms(BULK_WAIT_MS_MAX);
-        env.base.wait_for_disk(DiskWait::new(Owner::Upkeep(task), loaded, &self.on_disk, deadline))
+    pub(super) fn load(self, task: Task, loaded: &Loaded, env: &mut Env) -> RowId {
+        load(self.on_disk, task, loaded, env)
     }
 
     /// The message that carries the batch. It names the present reaping fence as the one under which the objects were
@@ -75,6 +73,13 @@ impl Batch {
     pub(super) fn into_message(self, role: TransferRole, place: Place, env: &Env) -> PeerRequest {
         PeerRequest::Transfer { role, place, fence: env.replica.fence(), entries: self.entries }
     }
+}
+
+/// Reads values from the disk, in the log's order. The task gets them in an event for the returned row.
+pub(super) fn load(values: ColdValues, task: Task, loaded: &Loaded, env: &mut Env) -> RowId {
+    // Wait as long as allowed: no disk read is lost, and a slow disk that is asked again only gets slower.
+    let (deadline, reads) = (env.now().after_ms(BULK_WAIT_MS_MAX), env.replica.engine.gather(values));
+    env.base.wait_for_disk(DiskWait::for_reads(Owner::Upkeep(task), loaded, reads, deadline))
 }
 
 /// Sends a message on the bulk lane. The returned row gets the replies, or times out if they take far longer than

@@ -2,14 +2,11 @@
 
 use super::reply;
 use crate::base::Requester;
-use crate::disk_wait::DiskWait;
 use crate::env::Env;
-use crate::limits::{
-    BACKUP_LOADS_MAX, BACKUP_READS_MAX, BACKUP_REST_MS, BACKUP_YIELD_KEYS, BACKUP_YIELD_MS, BULK_WAIT_MS_MAX,
-};
-use crate::pending::{Owner, RowId, Task};
-use crate::upkeep::bulk::value_bytes;
-use gtstore_engine::{Fetched, Loaded, Outline, Wanted};
+use crate::limits::{BACKUP_LOADS_MAX, BACKUP_READS_MAX, BACKUP_REST_MS, BACKUP_YIELD_KEYS, BACKUP_YIELD_MS};
+use crate::pending::{RowId, Task};
+use crate::upkeep::bulk::{self, value_bytes};
+use gtstore_engine::{BulkRead, ColdValues, Loaded, Outline};
 use gtstore_protocol::limits::backup::{PAGE_BYTES, PAGE_KEYS_MAX};
 use gtstore_protocol::types::{Instant, Key, WallMs};
 use gtstore_protocol::wire::backup::{BackupRefusal, BackupReply, CutId, Keys, Page};
@@ -110,9 +107,7 @@ impl Pages {
                 reply(read.requester, Ok(BackupReply::Page(page)), env);
             }
             Ok((_, wanted)) if waits < BACKUP_LOADS_MAX => {
-                let deadline = env.now().after_ms(BULK_WAIT_MS_MAX);
-                let wait = DiskWait::new(Owner::Upkeep(Task::Backup), loaded, &wanted, deadline);
-                self.loading = Some((env.base.wait_for_disk(wait), read, waits + 1));
+                self.loading = Some((bulk::load(wanted, Task::Backup, loaded, env), read, waits + 1));
             }
             // The values have failed to load too often. The index notes no damage for an old version that only the
             // backup's snapshot keeps, so they would be asked for again and again.
@@ -178,14 +173,14 @@ fn fill(
     place: Place,
     loaded: &Loaded,
     env: &mut Env,
-) -> Result<(Page, Vec<Wanted>), BackupRefusal> {
-    let mut on_disk = Vec::new();
+) -> Result<(Page, ColdValues), BackupRefusal> {
+    let mut on_disk = ColdValues::default();
     page.objects.reserve(outlines.len());
     for (key, outline) in outlines {
-        match env.replica.engine.read_outline((place.shard(), &key), &outline, |_| true, loaded) {
-            Fetched::Whole(object) => page.objects.push((key, object)),
-            Fetched::OnDisk(wanted) => on_disk.extend(wanted),
-            Fetched::Absent | Fetched::Unreadable => return Err(BackupRefusal::Unreadable),
+        match env.replica.engine.read_in_bulk((place.shard(), &key), &outline, loaded, &mut on_disk) {
+            BulkRead::Whole(object) => page.objects.push((key, object)),
+            BulkRead::Cold => {}
+            BulkRead::Unreadable => return Err(BackupRefusal::Unreadable),
         }
     }
     Ok((page, on_disk))
