@@ -167,7 +167,7 @@ pub(in crate::files) fn written(answer: Answer) -> Result<(), Error> {
 /// Begins to read keys, all at once. The results are in their order.
 ///
 /// Each key's batch has a read for every kind of collection, of which one succeeds. So a small collection takes one
-/// round trip, and is read in one atomic step with its expiry.
+/// round trip, and is read in one atomic step with its expiry. Small streams take two more, all of them together.
 pub(in crate::files) fn open<'a>(
     store: &mut Store,
     keys: impl IntoIterator<Item = &'a [u8]>,
@@ -182,7 +182,14 @@ pub(in crate::files) fn open<'a>(
                 .chain(Kind::ALL.map(|kind| read(key, (kind, kind == Kind::Hash), 0, FIRST_COUNT))),
         )
     };
-    store.many(keys, call, |answer| found(replies(answer)?))
+    let keys = Vec::from_iter(keys);
+    let mut all = store.many(keys.iter().copied(), call, |answer| found(replies(answer)?));
+    let streams = keys.into_iter().zip(&mut all).filter_map(|(key, found)| match found {
+        Ok(Found::Collection(scan)) => Some((key, scan.stream.as_mut()?)),
+        Ok(Found::Nothing | Found::String(..)) | Err(_) => None,
+    });
+    stream::read_ahead(store, &mut Vec::from_iter(streams), FIRST_COUNT);
+    all
 }
 
 fn found(replies: Vec<Reply>) -> Result<Found, Error> {

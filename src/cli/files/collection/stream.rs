@@ -14,7 +14,7 @@ use super::Element;
 use super::commands::{Words, batch, replies, unexpected};
 use crate::limits::SLICE_ELEMENTS_MAX;
 use bytes::Bytes;
-use gtstore_client::{Error, Store};
+use gtstore_client::{Call, Error, Store};
 use gtstore_net::clock;
 use gtstore_protocol::ring::Level;
 use gtstore_values::rdb::StreamId;
@@ -25,12 +25,18 @@ use std::collections::VecDeque;
 pub(in crate::files) const DROPPED_PENDING: &str = "a pending entry that its stream no longer has needs level 11: \
     upgrade every server, run `gtstore cluster upgrade --finish`, and import it again";
 
+/// How many of a stream's reads share the request that reads ahead: those of its entries and of three groups.
+const READS_AHEAD: usize = 7;
+
 /// A stream that is being read. Entries and groups that are added after the first read are left out.
 pub(super) struct Reading {
     last: StreamId,
     steps: VecDeque<Step>,
+    /// The elements that have been read, and not taken yet.
+    ready: Vec<Element>,
 }
 
+#[derive(Clone)]
 enum Step {
     /// Read the stream's ids and its list of groups.
     Begin,
@@ -103,9 +109,23 @@ pub(super) fn create(key: &[u8]) -> [Words; 2] {
     ]
 }
 
+/// Reads the beginnings of many streams together, up to `count` entries of each. A small stream is then read whole, in
+/// two round trips for all of them. A read that fails is left to [`Reading::next_elements`], which repeats it.
+pub(super) fn read_ahead(store: &mut Store, streams: &mut [(&[u8], &mut Reading)], count: usize) {
+    for _ in 0..2 {
+        let mut unread: Vec<_> = streams.iter_mut().filter(|(_, it)| !it.steps.is_empty()).collect();
+        let call =
+            |store: &Store, (key, it): &&mut (&[u8], &mut Reading)| it.call(store, key, READS_AHEAD, count);
+        let outcomes = store.many(&unread, call, replies);
+        for ((_, reading), replies) in unread.iter_mut().map(|stream| &mut **stream).zip(outcomes) {
+            let _ = replies.and_then(|replies| reading.take_all(&replies, count));
+        }
+    }
+}
+
 impl Reading {
     pub(super) fn new() -> Self {
-        Self { last: StreamId::default(), steps: [Step::Begin].into() }
+        Self { last: StreamId::default(), steps: [Step::Begin].into(), ready: Vec::new() }
     }
 
     /// The next elements; `None` after the last.
@@ -114,54 +134,83 @@ impl Reading {
         store: &mut Store,
         key: &[u8],
     ) -> Result<Option<Vec<Element>>, Error> {
-        let count = SLICE_ELEMENTS_MAX.to_string().into_bytes();
-        let Some(step) = self.steps.pop_front() else { return Ok(None) };
-        let read = match &step {
-            Step::Begin => {
-                let call = batch(
-                    store,
-                    key,
-                    [&b"STREAM"[..], b"GROUPS"].map(|what| command(&[b"XINFO", what, key])),
-                );
-                return match &store.call(call).and_then(replies)?[..] {
-                    [stream, _] if is_gone(stream) => Ok(None),
-                    [stream, groups] if self.begin(stream, groups).is_some() => Ok(Some(Vec::new())),
-                    others => Err(unexpected(others.iter().find(|reply| reply.fate().is_some()))),
-                };
-            }
-            Step::Known(element) => return Ok(Some(vec![element.clone()])),
-            Step::Entries(after) => command(&[b"XREAD", b"COUNT", &count, b"STREAMS", key, after]),
-            Step::Consumers(group) => command(&[b"XINFO", b"CONSUMERS", key, group]),
-            Step::Pending(group, start) => command(&[b"XPENDING", key, group, start, b"+", &count]),
+        while self.ready.is_empty() && !self.steps.is_empty() {
+            let replies = store.call(self.call(store, key, 1, SLICE_ELEMENTS_MAX)).and_then(replies)?;
+            self.take_all(&replies, SLICE_ELEMENTS_MAX)?;
+        }
+        Ok(Some(std::mem::take(&mut self.ready)).filter(|ready| !ready.is_empty()))
+    }
+
+    /// The call for the next `reads` steps that read, each for up to `count` elements.
+    fn call(&self, store: &Store, key: &[u8], reads: usize, count: usize) -> Call {
+        let count = count.to_string().into_bytes();
+        let commands = |step: &Step| match step {
+            Step::Begin => [&b"STREAM"[..], b"GROUPS"].map(|what| command(&[b"XINFO", what, key])).into(),
+            Step::Known(_) => Vec::new(),
+            Step::Entries(after) => vec![command(&[b"XREAD", b"COUNT", &count, b"STREAMS", key, after])],
+            Step::Consumers(group) => vec![command(&[b"XINFO", b"CONSUMERS", key, group])],
+            Step::Pending(group, start) => vec![command(&[b"XPENDING", key, group, start, b"+", &count])],
         };
-        let call = batch(store, key, [read]);
-        let reply = store.call(call).and_then(replies)?.pop().ok_or_else(|| unexpected(None))?;
-        self.take(step, &reply).map(Some).ok_or_else(|| unexpected(Some(&reply)))
+        batch(store, key, self.steps.iter().map(commands).filter(|it| !it.is_empty()).take(reads).flatten())
+    }
+
+    /// Completes the steps that the replies to a [`call`](Self::call) are for. It stops after a step that has more to
+    /// read, because the elements must stay in order. A step that fails is kept, so that it can be repeated.
+    fn take_all(&mut self, replies: &[Reply], count: usize) -> Result<(), Error> {
+        let failure = || unexpected(replies.iter().find(|reply| reply.fate().is_some()));
+        if matches!(self.steps.front(), Some(Step::Begin)) {
+            self.steps = match replies {
+                [stream, _] if is_gone(stream) => VecDeque::new(),
+                [stream, groups] => self.begin(stream, groups).ok_or_else(failure)?,
+                _ => return Err(failure()),
+            };
+            return Ok(());
+        }
+        if replies.is_empty() {
+            return Err(failure());
+        }
+        let mut replies = replies.iter();
+        while let Some(step) = self.steps.front().cloned() {
+            let (elements, rest) = if let Step::Known(element) = step {
+                (vec![element], None)
+            } else {
+                let Some(reply) = replies.next() else { break };
+                self.take(step, reply, count).ok_or_else(|| unexpected(Some(reply)))?
+            };
+            self.ready.extend(elements);
+            self.steps.pop_front();
+            if let Some(rest) = rest {
+                self.steps.push_front(rest);
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Plans the remaining steps from the replies to XINFO STREAM and XINFO GROUPS. Returns `None` if a reply has an
     /// unexpected form.
-    fn begin(&mut self, stream: &Reply, groups: &Reply) -> Option<()> {
+    fn begin(&mut self, stream: &Reply, groups: &Reply) -> Option<VecDeque<Step>> {
         let [last, added, deleted] =
             fields(stream, ["last-generated-id", "entries-added", "max-deleted-entry-id"])?;
         let ids = Element::of_words(&[b"ids", &last[..], &added, &deleted]);
         self.last = StreamId::parse(&last)?;
-        self.steps.extend([Step::Entries("0".into()), Step::Known(ids)]);
+        let mut steps = VecDeque::from([Step::Entries("0".into()), Step::Known(ids)]);
         for group in items(groups)? {
             let [name, last, read] = fields(group, ["name", "last-delivered-id", "entries-read"])?;
             let group = Element::of_words(&[b"group", &name[..], &last, &read]);
-            self.steps.extend([
+            steps.extend([
                 Step::Known(group),
                 Step::Consumers(name.clone()),
                 Step::Pending(name, "-".into()),
             ]);
         }
-        Some(())
+        Some(steps)
     }
 
-    /// Extracts the elements from the reply to a step's read. Returns `None` if the reply has an unexpected form.
-    fn take(&mut self, step: Step, reply: &Reply) -> Option<Vec<Element>> {
-        let mut elements = Vec::new();
+    /// Extracts the elements from the reply to a step's read of up to `count`, and the step that reads the rest if
+    /// there is any. Returns `None` if the reply has an unexpected form.
+    fn take(&self, step: Step, reply: &Reply, count: usize) -> Option<(Vec<Element>, Option<Step>)> {
+        let (mut elements, mut rest) = (Vec::new(), None);
         match (step, reply) {
             _ if is_gone(reply) => {}
             (Step::Entries(_), Reply::NilArray) => {}
@@ -171,13 +220,13 @@ impl Reading {
                     let words: Vec<Bytes> =
                         [id].into_iter().chain(items(fields)?).map(word).collect::<Option<_>>()?;
                     if StreamId::parse(&words[0])? > self.last {
-                        return Some(elements);
+                        return Some((elements, None));
                     }
                     elements.push(Element::of_words(&words));
                 }
                 let last = &elements.last()?.name;
                 if StreamId::parse(last)? < self.last {
-                    self.steps.push_front(Step::Entries(last.clone().into()));
+                    rest = Some(Step::Entries(last.clone().into()));
                 }
             }
             (Step::Consumers(group), Reply::Array(rows)) => {
@@ -187,7 +236,8 @@ impl Reading {
             }
             (Step::Pending(group, _), Reply::Array(rows)) => {
                 for (row, number) in rows.iter().zip(1..) {
-                    let [Reply::Bulk(id), Reply::Bulk(name), Reply::Integer(idle_ms), count] = items(row)?
+                    let [Reply::Bulk(id), Reply::Bulk(name), Reply::Integer(idle_ms), deliveries] =
+                        items(row)?
                     else {
                         return None;
                     };
@@ -198,16 +248,16 @@ impl Reading {
                         name,
                         id,
                         ms.as_bytes(),
-                        &word(count)?,
+                        &word(deliveries)?,
                     ]));
-                    if number == SLICE_ELEMENTS_MAX {
-                        self.steps.push_front(Step::Pending(group.clone(), [b"(", &id[..]].concat().into()));
+                    if number == count {
+                        rest = Some(Step::Pending(group.clone(), [b"(", &id[..]].concat().into()));
                     }
                 }
             }
             (_, _) => return None,
         }
-        Some(elements)
+        Some((elements, rest))
     }
 }
 
