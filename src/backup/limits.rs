@@ -30,9 +30,11 @@ pub(crate) const BLOCK_BYTES: usize = 256 << 10;
 /// key with all its siblings.
 pub(crate) const BLOCK_BYTES_MAX: usize = BLOCK_BYTES + 2 * PEER_BODY_BYTES_MAX;
 
-/// The most writes, and the most bytes, that a restore sends as one batch.
-pub(crate) const WRITES_AT_ONCE: usize = 16_384;
-pub(crate) const WRITTEN_BYTES_AT_ONCE: usize = 8 << 20;
+/// The most writes, and the most bytes, that a restore begins at once. Several such lots are in flight.
+pub(crate) const WRITES_AT_ONCE: usize = 1024;
+pub(crate) const WRITTEN_BYTES_AT_ONCE: usize = 1 << 20;
+/// After this many entries without a new write, a restore waits for those in flight. Reading them takes milliseconds.
+pub(crate) const IDLE_ENTRIES_MAX: usize = 4 * WRITES_AT_ONCE;
 /// The most keys that a restore into a keyspace in use reads at once, to see whether they exist. All their values are
 /// held in memory, and each may have a megabyte.
 pub(crate) const READS_AT_ONCE: usize = 256;

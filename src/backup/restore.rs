@@ -3,7 +3,7 @@
 //! A strong keyspace must be empty, and have a name that ends in `.restoring`. An eventual one may be in use: no put
 //! from here replaces a client's write, however late or often it arrives.
 
-use crate::limits::{READS_AT_ONCE, WRITES_AT_ONCE, WRITTEN_BYTES_AT_ONCE};
+use crate::limits::{IDLE_ENTRIES_MAX, READS_AT_ONCE, WRITES_AT_ONCE, WRITTEN_BYTES_AT_ONCE};
 use crate::{Entry, Error, Value};
 use gtstore_protocol::client::{self, Answer, Call, Item, Outcome};
 use gtstore_protocol::mutant::{Mutant, Planted};
@@ -11,15 +11,23 @@ use gtstore_protocol::ring::Conflict;
 use gtstore_protocol::text;
 use gtstore_protocol::types::{Key, Stamp, WallMs};
 use gtstore_protocol::wire::client::{Action, Command, Condition, Reason, Status};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 /// The cluster, as a restore sees it.
 pub trait Writes {
     /// Makes calls, many at a time, and returns their outcomes in the same order.
     fn call_all(&mut self, calls: Vec<Call>) -> Result<Vec<Outcome>, Error>;
 
-    /// Like `call_all`, for puts into an `lww` keyspace. These puts must lose against every other write of their keys.
-    fn put_yielding(&mut self, puts: Vec<Call>) -> Result<Vec<Outcome>, Error>;
+    /// Begins writes without waiting for them. If `yields` is set they are puts into an `lww` keyspace, and must lose
+    /// against every other write of their keys.
+    fn begin(&mut self, writes: Vec<Call>, yields: bool) -> Result<(), Error>;
+
+    /// Whether more writes may begin before the oldest have ended.
+    fn has_room(&self) -> bool;
+
+    /// Waits for the writes of the oldest [`begin`](Self::begin) that has not ended, and returns their outcomes in
+    /// their order.
+    fn end_oldest(&mut self) -> Result<Vec<Outcome>, Error>;
 }
 
 /// The keyspace that a restore writes to.
@@ -53,8 +61,12 @@ pub struct Restoring {
     planted: Planted,
     unsent: Vec<Unsent>,
     bytes: usize,
-    /// Whether an unsent write is for a collection's key. That write must complete before the collection's pages are
-    /// sent.
+    /// The keys and saved versions of the writes that have begun, for each call of [`Writes::begin`].
+    begun: VecDeque<Vec<(Key, u64)>>,
+    /// The number of entries since writes last began.
+    idle_entries: usize,
+    /// Whether an unacknowledged write is for a collection's key. That write must complete before the collection's
+    /// pages are sent.
     has_collection: bool,
     is_strong: bool,
     done: Restored,
@@ -73,17 +85,30 @@ impl Restoring {
     /// Starts restoring a keyspace. `now` is the destination cluster's time, by which expired values are left out.
     #[must_use]
     pub fn new(destination: Destination, now: WallMs, planted: Planted) -> Self {
-        let (unsent, bytes, has_collection, is_strong, done) = Default::default();
-        Self { destination, now, planted, unsent, bytes, has_collection, is_strong, done }
+        let (unsent, bytes, begun, idle_entries, has_collection, is_strong, done) = Default::default();
+        Self {
+            destination,
+            now,
+            planted,
+            unsent,
+            bytes,
+            begun,
+            idle_entries,
+            has_collection,
+            is_strong,
+            done,
+        }
     }
 
     /// Takes the next entry.
     pub fn add(&mut self, entry: Entry, writes: &mut dyn Writes) -> Result<(), Error> {
         // Write a collection's key before its pages, because a leader removes pages whose collection it cannot find.
-        let must_wait = self.has_collection && entry.is_page();
-        if must_wait || self.unsent.len() >= WRITES_AT_ONCE || self.bytes >= WRITTEN_BYTES_AT_ONCE {
+        if self.has_collection && entry.is_page() {
+            self.settle(writes)?;
+        } else if self.unsent.len() >= WRITES_AT_ONCE || self.bytes >= WRITTEN_BYTES_AT_ONCE {
             self.send(writes)?;
         }
+        self.pass_entry(writes)?;
         let (before, is_key) = (self.unsent.len(), !entry.is_page());
         self.bytes += entry.bytes();
         self.is_strong = entry.keyspace.is_strong();
@@ -110,6 +135,17 @@ impl Restoring {
         Ok(())
     }
 
+    /// Counts an entry of the backup. It must also be called for those that are left out, so that writes are not left
+    /// unattended until it is too late to retry them.
+    pub fn pass_entry(&mut self, writes: &mut dyn Writes) -> Result<(), Error> {
+        self.idle_entries += 1;
+        if self.idle_entries < IDLE_ENTRIES_MAX {
+            return Ok(());
+        }
+        self.idle_entries = 0;
+        self.end_begun(writes, |_| false)
+    }
+
     /// The number of keys accepted so far, including those not yet written.
     #[must_use]
     pub fn keys(&self) -> u64 {
@@ -118,11 +154,19 @@ impl Restoring {
 
     /// Returns once all writes are acknowledged.
     pub fn finish(mut self, writes: &mut dyn Writes) -> Result<Restored, Error> {
-        self.send(writes).map(|()| self.done)
+        self.settle(writes).map(|()| self.done)
     }
 
+    /// Sends the unsent writes, and waits for all.
+    fn settle(&mut self, writes: &mut dyn Writes) -> Result<(), Error> {
+        self.has_collection = false;
+        self.send(writes).and_then(|()| self.end_begun(writes, |_| false))
+    }
+
+    /// Begins the unsent writes, once there is room. The next entries are read while the cluster works on them.
     fn send(&mut self, writes: &mut dyn Writes) -> Result<(), Error> {
-        (self.bytes, self.has_collection) = (0, false);
+        (self.bytes, self.idle_entries) = (0, 0);
+        self.end_begun(writes, |writes| writes.has_room())?;
         if self.destination.is_in_use {
             self.leave_existing(writes)?;
         }
@@ -133,15 +177,26 @@ impl Restoring {
         let yields = !self.is_strong
             && self.destination.conflict == Conflict::Lww
             && !self.planted.is(Mutant::RestoreOverWrites);
-        let outcomes = if yields { writes.put_yielding(calls)? } else { writes.call_all(calls)? };
-        for ((key, version), outcome) in named.into_iter().zip(outcomes) {
-            if outcome
-                .as_ref()
-                .is_err_and(|error| matches!(error.reason, Some(Reason::TooManySiblings { .. })))
-            {
-                self.done.crowded.insert(key);
-            } else {
-                check(&key, version, outcome)?;
+        self.begun.push_back(named);
+        writes.begin(calls, yields)
+    }
+
+    /// Waits for the writes that have begun, the oldest first, until none is left or `is_enough` holds.
+    fn end_begun(
+        &mut self,
+        writes: &mut dyn Writes,
+        is_enough: fn(&dyn Writes) -> bool,
+    ) -> Result<(), Error> {
+        while let Some(named) = self.begun.pop_front_if(|_| !is_enough(writes)) {
+            for ((key, version), outcome) in named.into_iter().zip(writes.end_oldest()?) {
+                if outcome
+                    .as_ref()
+                    .is_err_and(|error| matches!(error.reason, Some(Reason::TooManySiblings { .. })))
+                {
+                    self.done.crowded.insert(key);
+                } else {
+                    check(&key, version, outcome)?;
+                }
             }
         }
         Ok(())

@@ -19,6 +19,8 @@ pub(crate) struct Command {
     pub(crate) key: Option<Key>,
     pub(crate) stdin: Stdin,
     pub(crate) contact: Contact,
+    /// Whether the command moves many keys. It then sends them to their owners, unless `--routing` says otherwise.
+    pub(crate) is_bulk: bool,
 }
 
 pub(crate) enum Runs {
@@ -68,7 +70,7 @@ pub(crate) enum Contact {
 
 impl Command {
     fn new(prints: Prints, runs: Runs) -> Self {
-        Self { runs, prints, key: None, stdin: Stdin::Nothing, contact: Contact::Once }
+        Self { runs, prints, key: None, stdin: Stdin::Nothing, contact: Contact::Once, is_bulk: false }
     }
 
     pub(crate) fn data(run: impl FnOnce(&mut Store, &mut Output<'_>) -> CommandResult + 'static) -> Self {

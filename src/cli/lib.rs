@@ -60,6 +60,7 @@ mod stdout;
 mod suggest;
 mod terminal;
 mod transaction;
+mod window;
 mod words;
 
 pub use files::count_snapshot_records;

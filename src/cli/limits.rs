@@ -71,8 +71,12 @@ pub(crate) const SLICE_BYTES: usize = 128 << 10;
 pub(crate) const SLICE_COMMAND_BYTES: usize = 192;
 /// Bytes of records that an import reads ahead.
 pub(crate) const IMPORT_QUEUE_BYTES: usize = 512 << 10;
-/// Writes that an import keeps in flight. Each waits for a disk sync, so the import stores at most this many per sync.
-pub(crate) const IMPORT_IN_FLIGHT: usize = 2048;
+/// Writes that an import or a restore keeps in flight: at first, and at most. Each waits for a disk sync, so no more
+/// than that many are stored per sync.
+pub(crate) const WINDOW_WRITES: (usize, usize) = (2048, 8192);
+/// More writes are kept in flight if those are answered within the first of these times, in milliseconds, and fewer if
+/// they take longer than the second. Nodes refuse a request that has waited for half a second.
+pub(crate) const WINDOW_ROUND_MS: (u32, u32) = (40, 100);
 
 /// How long an import waits for a running Redis to accept a connection, and for each step of a TLS handshake.
 pub(crate) const SOURCE_DIAL_WITHIN: std::time::Duration = std::time::Duration::from_secs(5);
@@ -107,6 +111,9 @@ pub(crate) const FETCHED_KEYS_MAX: usize = 128;
 pub(crate) const MOVE_BATCH_WAIT: std::time::Duration = std::time::Duration::from_millis(500);
 /// The lower bound on the number of batches that an import of a running Redis allows in flight when it slows down.
 pub(crate) const MOVE_IN_FLIGHT_MIN: usize = 32;
+/// The most writes that the import of a running Redis keeps in flight. Each waits for a disk sync, so it stores at most
+/// this many per sync.
+pub(crate) const MOVE_IN_FLIGHT_MAX: usize = 2048;
 /// The size in bits (16 MiB) of the hashed bitmap in which an import of a running Redis remembers the keys that have
 /// had a TTL. With ten million such keys, hash collisions give one in fourteen of the other keys a needless check for
 /// expiry.
@@ -117,9 +124,9 @@ pub(crate) const EXPIRING_KEYS_BITS: usize = 1 << 27;
 pub(crate) const CHAIN_RUNS_MAX: usize = 256;
 /// The most snapshots that one `backup create` takes before it gives up, if nodes keep losing them.
 pub(crate) const CUTS_MAX: u32 = 5;
-/// How many writes a restore keeps in flight. The first number is enough to fill each sync of the nodes' disks. The
-/// smaller ones are for retrying the writes that overloaded nodes have refused.
-pub(crate) const RESTORE_IN_FLIGHT: [usize; 3] = [2048, 256, 32];
+/// How many writes a restore keeps in flight when it repeats those that overloaded nodes have refused: the first time,
+/// and the second.
+pub(crate) const RESTORE_REPEATS_IN_FLIGHT: [usize; 2] = [256, 32];
 /// How long a restore waits for all nodes to learn that the empty keyspace it replaces has been renamed. A connected
 /// node learns that almost at once.
 pub(crate) const RENAME_WAIT: std::time::Duration = std::time::Duration::from_secs(3);

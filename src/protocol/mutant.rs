@@ -667,6 +667,8 @@ mutants! {
     RestoreOldVersions,
     /// A restore's put replaces what a client has written.
     RestoreOverWrites,
+    /// The puts of a bundle keep their receipts under another id than the client's, so that a retry applies them again.
+    BundleUnderOtherId,
     /// A backup does not report the keyspaces that it has saved only in part.
     HideGaps,
     /// A merge that does not simply overwrite, as in a repair of siblings, is not reported to watches.

@@ -14,6 +14,7 @@
 mod backup;
 mod benchmarks;
 mod browser;
+mod bulk;
 mod certs;
 mod cli;
 mod common;

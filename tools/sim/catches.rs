@@ -181,6 +181,7 @@ pub const CATCHES: &[Catch] = &[
     bug(BackupAcrossFence, Backups, 52, "which was deleted"),
     bug(RestoreOldVersions, Backups, 0, "a version has gone back"),
     bug(RestoreOverWrites, Backups, 0, "has replaced a client's write"),
+    bug(BundleUnderOtherId, Backups, 0, "after the retry of a bundle"),
     bug(HideGaps, Backups, 0, "does not say so"),
     bug(MergeUnnamed, Watches, 1, "and the store has"),
     bug(PositionBeforeRead, Watches, 5, "and the store has"),

@@ -7,6 +7,7 @@
 //! | `create`, `inspect`, `prune`, `restore` | the commands |
 //! | `choice` | which run a restore uses, and when the user must choose |
 //! | `staging` | the keyspaces that a restore fills |
+//! | `writing` | the calls of a restore |
 //! | `spare` | merging a run on another disk, when the directory's is full |
 //! | `logins` | saving and restoring users and tokens |
 
@@ -20,6 +21,7 @@ mod restore;
 mod runs;
 mod spare;
 mod staging;
+mod writing;
 
 pub(crate) use create::{Create, create};
 pub(crate) use inspect::{list, verify};

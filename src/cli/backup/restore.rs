@@ -3,13 +3,14 @@
 use super::inspect::check;
 use super::runs::Runs;
 use super::staging::{Stage, Staging};
-use super::{Meter, choice, heed_interrupt, logins};
+use super::writing::Writing;
+use super::{Meter, choice, logins};
 use crate::exit::{CommandResult, Exit, Failure};
-use crate::limits::{CLOCK_WAIT_MS, RESTORE_IN_FLIGHT};
+use crate::limits::CLOCK_WAIT_MS;
 use crate::output::{Output, cells, joined, object};
 use crate::{credentials, interrupt};
-use gtstore_backup::{Chain, Error, Head, Restored, Restoring, SavedKeyspace, Tail, Writes};
-use gtstore_client::{Call, ErrorKind, Key, Outcome, Reason, Store, Target, WallMs};
+use gtstore_backup::{Chain, Head, Restored, Restoring, SavedKeyspace, Tail};
+use gtstore_client::{Key, Store, Target, WallMs};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::text::{counted, quoted, utc};
 use gtstore_protocol::wire::hello::BACKUPS;
@@ -48,9 +49,6 @@ impl Restore {
         self.users != Users::Only && self.keyspace.as_ref().is_none_or(|name| *name == saved.name)
     }
 }
-
-/// Makes the writes of a restore.
-struct Writing<'a>(&'a mut Store);
 
 /// What a restore has done.
 struct Done<'a> {
@@ -155,6 +153,7 @@ fn fill(
 ) -> Result<Vec<Restored>, Failure> {
     stagings.iter_mut().try_for_each(|staging| staging.begin(store))?;
     let (mut restored, mut next, mut seen) = (Vec::<Restored>::new(), chain.next_entry()?, 0);
+    let mut writing = Writing::new(store);
     for staging in stagings.iter_mut() {
         let (mut restoring, before) =
             (Restoring::new(staging.destination(), now, Planted::NONE), sum(&restored).keys);
@@ -164,12 +163,14 @@ fn fill(
                 if staging.is_in_place() {
                     staging.stage = Stage::HalfFilled;
                 }
-                restoring.add(entry, &mut Writing(store))?;
+                restoring.add(entry, &mut writing)?;
+            } else {
+                restoring.pass_entry(&mut writing)?;
             }
             meter.count(|| (before + restoring.keys(), seen))?;
             next = chain.next_entry()?;
         }
-        restored.push(restoring.finish(&mut Writing(store))?);
+        restored.push(restoring.finish(&mut writing)?);
         if staging.stage == Stage::HalfFilled {
             staging.stage = Stage::Published;
         }
@@ -216,33 +217,6 @@ fn give_up(store: &Store, stagings: &[Staging], mut failure: Failure, adds_users
     };
     lines.push(next.to_owned());
     failure.followed_by(&lines.join("\n"))
-}
-
-impl Writes for Writing<'_> {
-    /// Overloaded nodes refuse some of the calls. The refused calls are made again, with ever fewer in flight.
-    fn call_all(&mut self, calls: Vec<Call>) -> Result<Vec<Outcome>, Error> {
-        let mut call = |in_flight, calls: Vec<Call>| {
-            let outcomes = self.0.insisting(|store| store.many_within(in_flight, calls, |_, call| call, Ok));
-            heed_interrupt().map(|()| outcomes)
-        };
-        let is_refused = |outcome: &Outcome| {
-            outcome
-                .as_ref()
-                .is_err_and(|it| it.kind == ErrorKind::Failed && it.reason == Some(Reason::Overloaded))
-        };
-        let [first, fewer @ ..] = RESTORE_IN_FLIGHT;
-        let mut outcomes = call(first, calls.clone())?;
-        for in_flight in fewer {
-            let refused: Vec<usize> = (0..calls.len()).filter(|&at| is_refused(&outcomes[at])).collect();
-            let again = call(in_flight, refused.iter().map(|&at| calls[at].clone()).collect())?;
-            refused.into_iter().zip(again).for_each(|(at, outcome)| outcomes[at] = outcome);
-        }
-        Ok(outcomes)
-    }
-
-    fn put_yielding(&mut self, puts: Vec<Call>) -> Result<Vec<Outcome>, Error> {
-        self.0.yielding(|store| Writing(store).call_all(puts))
-    }
 }
 
 fn sum<'a>(all: impl IntoIterator<Item = &'a Restored>) -> Restored {

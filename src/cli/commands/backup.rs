@@ -122,7 +122,7 @@ fn parse_restore(given: &Arguments<'_>) -> Result<Command, Failure> {
         return Err(Failure::usage_of("backup restore", "--as renames one keyspace: say which with -k NAME"));
     }
     let stdin = stdin_of(&asked.source);
-    Ok(Command { stdin, ..Command::change(move |store, out| restore(store, out, &asked)) })
+    Ok(Command { stdin, is_bulk: true, ..Command::change(move |store, out| restore(store, out, &asked)) })
 }
 
 fn stdin_of(source: &str) -> Stdin {

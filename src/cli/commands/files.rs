@@ -101,7 +101,7 @@ fn import(given: &Arguments<'_>) -> Result<Command, Failure> {
         }
         false => Command::change(move |store, out| import::import(store, out, &asked)),
     };
-    Ok(Command { stdin, ..command })
+    Ok(Command { stdin, is_bulk: true, ..command })
 }
 
 fn import_live(given: &Arguments<'_>) -> Result<Command, Failure> {
@@ -150,7 +150,7 @@ fn export(given: &Arguments<'_>) -> Result<Command, Failure> {
     let format = given.value("format", "jsonl, json-array, tsv, csv, rdb or valkey")?;
     let prefix = given.text("prefix").unwrap_or_default();
     let asked = Export { file, format, prefix, is_raw: given.has("raw"), is_quiet: given.has("quiet") };
-    Ok(Command::data(move |store, out| export::export(store, out, &asked)))
+    Ok(Command { is_bulk: true, ..Command::data(move |store, out| export::export(store, out, &asked)) })
 }
 
 const IMPORT_HELP: &str = "\

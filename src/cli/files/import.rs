@@ -58,7 +58,7 @@ enum Destination<'a, 'b> {
 
 pub(crate) fn import(store: &mut Store, out: &mut Output<'_>, asked: &Import) -> CommandResult {
     let mut run = Run::begin(asked, store.options(), "importing")?;
-    let ended = store.insisting(|store| {
+    let ended = store.loading(|store| {
         asked.files.iter().try_for_each(|file| {
             let waker = store.waker();
             let mut load = Load::new(store)?;

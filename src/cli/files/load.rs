@@ -8,7 +8,7 @@ use super::record::{Content, Place, Record};
 use crate::ask::settings_in;
 use crate::cluster::placement::gather_new;
 use crate::exit::{CommandResult, Exit, Failure, exit_of};
-use crate::limits::IMPORT_IN_FLIGHT;
+use crate::window::Window;
 use ahash::AHashMap;
 use bytes::Bytes;
 use gtstore_client::store::{IN_FLIGHT_BYTES, entry, written};
@@ -54,6 +54,7 @@ pub(super) struct Load<'a> {
     /// That record is written once the request has finished.
     keys: AHashMap<Bytes, Option<Box<Next>>>,
     waiting_bytes: usize,
+    window: Window,
     silence: Silence,
 }
 
@@ -131,6 +132,7 @@ impl<'a> Load<'a> {
             waiting: AHashMap::new(),
             keys: AHashMap::new(),
             waiting_bytes: 0,
+            window: Window::new(),
             silence: Silence::default(),
         };
         load.read_settings().map(|()| load)
@@ -163,11 +165,9 @@ impl<'a> Load<'a> {
         let (size, Record { key, value, lifetime }) = (record.weight(), record);
         let key = Bytes::from(key);
         let waits_for_key = self.conflict == Conflict::Siblings || matches!(value, Content::Slice(_));
+        self.make_room(tally)?;
         // Records with the same key run one at a time, so that the last one wins or sees the earlier ones.
-        while self.waiting.len() >= IMPORT_IN_FLIGHT
-            || self.waiting_bytes >= IN_FLIGHT_BYTES
-            || waits_for_key && self.keys.contains_key(&key)
-        {
+        while waits_for_key && self.keys.contains_key(&key) {
             self.wait_for_one(tally)?;
         }
         let mut waiting =
@@ -297,6 +297,22 @@ impl<'a> Load<'a> {
         self.waiting.insert(call, writing);
     }
 
+    /// If the window is full, waits until a quarter of it is free. The next records are then sent together, so that
+    /// many of them can share a request.
+    fn make_room(&mut self, tally: &mut Tally) -> CommandResult {
+        let fills = |load: &Self, quarters: usize| {
+            4 * load.waiting.len() >= quarters * load.window.size()
+                || 4 * load.waiting_bytes >= quarters * IN_FLIGHT_BYTES
+        };
+        if fills(self, 4) {
+            self.store.send_submitted()?;
+            while fills(self, 3) {
+                self.wait_for_one(tally)?;
+            }
+        }
+        Ok(())
+    }
+
     fn wait_for_one(&mut self, tally: &mut Tally) -> CommandResult {
         let done = self.store.next_done()?;
         let (call, outcome) =
@@ -341,6 +357,7 @@ impl<'a> Load<'a> {
         };
         let Waiting { key, place, size, replaced, .. } = waiting;
         self.waiting_bytes -= size;
+        self.window.note_end();
         match outcome {
             Ok(()) => self.silence.end(),
             Err(error) => {

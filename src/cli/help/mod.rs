@@ -68,7 +68,8 @@ Options, before or after the command
                        requests can time out on a busy machine
   --routing forwarder|direct|fastest
                        which node is asked: one contact node that relays, an owner, or the owner
-                       that lately answered soonest
+                       that lately answered soonest. If not given, direct for import, export and
+                       backup restore, and forwarder for the rest
   -h, --help           explain the command
   -V, --version        print the version
   --                   what follows is no option

@@ -7,6 +7,7 @@ use super::exit::Failure;
 use super::options::{Format, Globals};
 use super::suggest::clause;
 use getopts::{Fail, HasArg, Matches, Occur, Options};
+use gtstore_client::Routing;
 use gtstore_protocol::limits::{KEYSPACE_NAME_BYTES_MAX, REPLICAS_MAX, REQUEST_TTL_MS_MAX};
 use gtstore_server::args;
 use gtstore_server::spelling::closest;
@@ -58,6 +59,9 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
         // For a command that takes -n, -r and -w are the keyspace's settings rather than this request's quorums.
         globals.store.r = replicas(&given, "r")?.unwrap_or(globals.store.r);
         globals.store.w = replicas(&given, "w")?.unwrap_or(globals.store.w);
+    }
+    if command.is_bulk && !given.has("routing") && globals.store.routing == Routing::Forwarder {
+        globals.store.routing = Routing::Direct;
     }
     Ok(Parsed::Run(Box::new(globals), Box::new(command)))
 }

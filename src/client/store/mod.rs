@@ -38,7 +38,7 @@ use gtstore_protocol::limits::REQUEST_TTL_MS;
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::ring::Table;
-use gtstore_protocol::types::{ClientId, Epoch, Key};
+use gtstore_protocol::types::{ClientId, Epoch, Key, Now};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ContactInfo, v1};
 use gtstore_protocol::wire::decode_table;
 use gtstore_protocol::wire::hello::Login;
@@ -95,9 +95,11 @@ pub struct Store {
     /// The timeout of the next calls in milliseconds; 0 for the one in `options`.
     ttl_ms: u32,
     last_call: u64,
-    /// Calls that start in the next iteration of the event loop, each with its timeout in milliseconds. The timeout
-    /// runs from that start.
-    submitted: Vec<(CallId, Call, u32)>,
+    /// Whether the next puts lose against every other write of their keys.
+    yields: bool,
+    /// Calls that start in the next iteration of the event loop, each with the `ttl_ms` and `yields` of the time at
+    /// which it was submitted. The timeout runs from that start.
+    submitted: Vec<(CallId, Call, u32, bool)>,
     /// The number of unfinished calls.
     in_flight: usize,
     done: VecDeque<(CallId, Outcome)>,
@@ -189,6 +191,7 @@ impl Store {
             conns: ClientConns::new(id),
             ttl_ms: 0,
             last_call: 0,
+            yields: false,
             submitted: Vec::new(),
             in_flight: 0,
             done: VecDeque::new(),
@@ -377,9 +380,19 @@ impl Store {
     /// Runs `work` with puts that lose against every other write of their key. It is only for `lww` keyspaces.
     #[doc(hidden)]
     pub fn yielding<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
-        self.client.yield_puts(true);
+        self.yields = true;
         let done = work(self);
-        self.client.yield_puts(false);
+        self.yields = false;
+        done
+    }
+
+    /// Runs `work` as [`insisting`](Self::insisting) does, and with many puts in one request unless the routing is by a
+    /// forwarder. The answers to those puts have no context.
+    #[doc(hidden)]
+    pub fn loading<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        self.client.bundle_puts(self.options.routing != Routing::Forwarder);
+        let done = self.insisting(work);
+        self.client.bundle_puts(false);
         done
     }
 
@@ -436,8 +449,14 @@ impl Store {
         self.last_call += 1;
         self.in_flight += 1;
         let call = CallId(self.last_call);
-        self.submitted.push((call, request, self.ttl_ms));
+        self.submitted.push((call, request, self.ttl_ms, self.yields));
         call
+    }
+
+    /// Sends the submitted calls and takes the replies that have arrived, without waiting.
+    #[doc(hidden)]
+    pub fn send_submitted(&mut self) -> Result<(), Error> {
+        self.turn_waiting(false)
     }
 
     /// Waits for the next outcome of a submitted call; `None` when none is in flight.
@@ -544,8 +563,12 @@ impl Store {
         results
     }
 
-    /// One turn of the event loop: start calls, send, wait, receive, and tick if the deadline has passed.
     fn turn(&mut self) -> Result<(), Error> {
+        self.turn_waiting(true)
+    }
+
+    /// One turn of the event loop: start calls, send, wait, receive, and tick if the deadline has passed.
+    fn turn_waiting(&mut self, may_wait: bool) -> Result<(), Error> {
         if self.interrupt.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
             return Err(Error::new(ErrorKind::Unknown, "interrupted"));
         }
@@ -555,7 +578,7 @@ impl Store {
         let due = self.client.deadline().map(|at| Duration::from_micros(at.micros_since(now)));
         let due = due.into_iter().chain(self.interrupt.as_ref().map(|_| INTERRUPT_POLL)).min();
         // Do not block if a call has already finished without being sent.
-        self.hear(if self.done.is_empty() { due } else { Some(Duration::ZERO) })?;
+        self.hear(if may_wait && self.done.is_empty() { due } else { Some(Duration::ZERO) })?;
         // If this process was paused, deadlines have passed while the replies wait in the sockets. Read the replies
         // first, so that their calls do not time out.
         while self.is_due() {
@@ -566,6 +589,7 @@ impl Store {
         }
         if self.is_due() {
             self.tell(Input::Tick);
+            self.net.flush();
         }
         Ok(())
     }
@@ -583,9 +607,12 @@ impl Store {
         if std::mem::take(&mut self.is_renewed) {
             self.conns.close(&mut self.net).into_iter().for_each(|closed| self.tell(closed));
         }
-        for (call, request, ttl_ms) in std::mem::take(&mut self.submitted) {
-            self.tell(Input::Call { call, request, ttl_ms });
+        let (now, mut submitted) = (self.clock.now(), std::mem::take(&mut self.submitted));
+        for (call, request, ttl_ms, yields) in submitted.drain(..) {
+            self.client.yield_puts(yields);
+            self.tell_at(now, Input::Call { call, request, ttl_ms });
         }
+        self.submitted = submitted;
     }
 
     fn is_due(&mut self) -> bool {
@@ -609,9 +636,14 @@ impl Store {
     }
 
     fn tell(&mut self, input: Input) {
+        let now = self.clock.now();
+        self.tell_at(now, input);
+    }
+
+    fn tell_at(&mut self, now: Now, input: Input) {
         let mut outputs = std::mem::take(&mut self.outputs);
         self.unanswered.iter_mut().for_each(|unanswered| unanswered.note_input(&input));
-        self.client.handle(self.clock.now(), input, &mut outputs);
+        self.client.handle(now, input, &mut outputs);
         self.unanswered.iter_mut().for_each(|unanswered| unanswered.note_outputs(&outputs));
         for output in outputs.drain(..) {
             if let Some(done) = self.conns.carry_out(&mut self.net, output) {

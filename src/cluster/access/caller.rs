@@ -263,6 +263,12 @@ impl Caller {
         Requester { principal: self.principal.clone(), proved_by: self.proved_by, line: self.line }
     }
 
+    /// Whether this caller has rate limits.
+    #[must_use]
+    pub fn has_limits(&self) -> bool {
+        self.meter.is_some()
+    }
+
     /// When this caller may send its next request, if it is over its rate limits.
     #[must_use]
     pub fn wait(&self, now: Instant) -> Option<Instant> {

@@ -7,6 +7,7 @@ use super::losses::Losses;
 use super::options::Options;
 use super::pending::{Owner, Pending, RowId, Wait};
 use super::pool::Pool;
+use super::requests::Bundles;
 use super::seals::Seals;
 use super::view::{Renames, View};
 use crate::limits::{
@@ -43,6 +44,7 @@ pub struct Base {
     pub losses: Losses,
     pub pending: Pending,
     pub disk_waits: DiskWaits,
+    pub bundles: Bundles,
     /// The node finishes the requests in flight, and begins nothing new.
     pub is_stopping: bool,
     /// From this time on the table counts as current: the manager has sent its own, or has had time to.
@@ -91,6 +93,7 @@ impl Base {
             seals: Seals::default(),
             pending,
             disk_waits,
+            bundles: Bundles::default(),
             is_stopping: false,
             table_checked_at,
             held_until,

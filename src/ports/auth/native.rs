@@ -11,6 +11,7 @@ use gtstore_protocol::types::Key;
 use gtstore_protocol::version::Context;
 use gtstore_protocol::wire::activity::{Ask, Protocol};
 use gtstore_protocol::wire::backup::BackupRequest;
+use gtstore_protocol::wire::client::bundle::BundledPut;
 use gtstore_protocol::wire::client::{
     Action, ClusterCommand, Command, Condition, Payload, Request, RequestRef, Transaction, TransactionCall,
     erasure,
@@ -54,6 +55,9 @@ pub fn permit_write(
     let Ok(Command { condition, action, .. }) = Command::decode(encoded) else {
         return caller.permit("command", &[write, read]);
     };
+    if let Action::Bundle { puts, .. } = &action {
+        return permit_bundle(caller, keys.keyspace(), puts);
+    }
     // A restore can store arbitrary bytes that no ordinary command would produce, so it needs all rights.
     if matches!(action, Action::Restore { .. }) {
         return caller.permit("restore", &EVERYTHING);
@@ -66,12 +70,30 @@ pub fn permit_write(
     }
 }
 
+/// Decides on a bundle, and audits its puts as if each had come alone. If it is refused, its client sends them so.
+fn permit_bundle(caller: &Caller, keyspace: &str, puts: &[BundledPut]) -> Result<(), Refusal> {
+    // A rate limit is applied request by request, so that a bundle could exceed it many times over.
+    if caller.has_limits() {
+        let need = "bundles of puts, which no user with a rate limit has".to_owned();
+        return Err(Refusal::Lacks { user: caller.name().to_owned(), need });
+    }
+    let each = |decide: &dyn Fn(&'static str, &[Need<'_>]) -> Result<(), Refusal>| {
+        puts.iter().try_for_each(|put| match put.saved {
+            Some(_) => decide("restore", &EVERYTHING),
+            None => decide("put", &[Need::Write(Keys::One(keyspace, &put.key))]),
+        })
+    };
+    caller.require("put", &[Need::Login])?;
+    each(&|action, needs| caller.require(action, needs))?;
+    each(&|action, needs| caller.permit(action, needs))
+}
+
 /// Returns whether an action writes its key, and whether its result reveals the previous value.
 #[deny(clippy::wildcard_enum_match_arm)]
 fn effects(action: &Action) -> (bool, bool) {
     match action {
         Action::Ttl => (false, true),
-        Action::Put(_) | Action::Delete => (true, false),
+        Action::Put(_) | Action::Delete | Action::Bundle { .. } => (true, false),
         Action::Add(_) | Action::Append(_) | Action::Expire(_) | Action::Persist => (true, true),
         Action::Lease { .. } | Action::Restore { .. } => (true, true),
         Action::Mirror { until, .. } => (until.is_some(), true),
@@ -372,6 +394,7 @@ mod tests {
             (8, both),
             (9, both),
             (10, read),
+            (11, write),
         ];
         assert_eq!(found, expected);
     }

@@ -4,6 +4,7 @@
 pub mod access;
 pub mod activity;
 pub mod backup;
+pub mod bundle;
 pub mod certs;
 pub mod channels;
 pub mod cli;

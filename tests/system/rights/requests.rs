@@ -1,6 +1,7 @@
 //! Requests that hold several others, listings by prefix, and limits.
 
 use super::{Closed, bearer, probes};
+use crate::bulk::{bundled, load};
 use crate::common::client::{terms, time_left};
 use crate::common::secure::{gtstore, printed};
 use crate::redis::client::encode;
@@ -8,6 +9,7 @@ use gtstore::client::{
     Action, Command, Condition, Credentials, ErrorKind, Item, Op, Reason, Store, StoreOptions, Transaction,
 };
 use gtstore_access::Limits;
+use gtstore_access::admin::Change;
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, TransactionCall};
 use gtstore_values::{batch::Head, call::Call};
@@ -51,6 +53,33 @@ fn of_the_writes_in_a_pack_or_a_pipeline_exactly_the_allowed_ones_are_applied() 
             "{key}"
         );
     }
+}
+
+#[test]
+fn each_put_of_a_bundle_needs_its_right_and_is_audited_and_a_user_with_a_rate_limit_has_no_bundles() {
+    let mut closed = Closed::new();
+    let ann = closed.user("ann", &["write */ann:*"]);
+    let limited =
+        closed.limited_user("cy", &["write *"], Limits { requests_per_s: Some(1000), bytes_per_s: None });
+    closed.change(Change::Audit(vec!["KEYSPACE".to_owned()]));
+    let options = StoreOptions { keyspace: "KEYSPACE".to_owned(), ..store(&closed, &ann).options().clone() };
+    let load_as = |token: &str, keys: &[String]| {
+        load(&options, Credentials::default().with_token(token).allow_plain(), keys)
+    };
+
+    let own = ["ann:first", "ann:second", "ann:third"].map(str::to_owned);
+    assert_eq!(bundled(&load_as(&ann, &own)), own.len());
+    own.iter().for_each(|key| assert_eq!(closed.cluster.nodes[0].audited("keys", key)["action"], "put"));
+
+    let (keys, mut admin) = (mixed_keys(), closed.cluster.store_in("KEYSPACE", 0));
+    for (key, outcome) in keys.iter().zip(load_as(&ann, &keys)) {
+        let refusal = key.starts_with("bob:").then(|| format!("ann lacks a right: write KEYSPACE/{key}"));
+        assert_eq!(admin.get(key).unwrap().value().is_none(), refusal.is_some(), "{key}");
+        assert_eq!(outcome.err().map(|error| error.text), refusal);
+    }
+
+    let outcomes = load_as(&limited, &keys);
+    assert!(outcomes.iter().all(Result::is_ok) && bundled(&outcomes) == 0, "{outcomes:?}");
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::values;
 use crate::exit::{Exit, Failure, exit_of};
 use crate::files::FAILURES_TOLD;
 use crate::interrupt;
-use crate::limits::{FETCHED_KEYS_MAX, IMPORT_IN_FLIGHT, SOURCE_RETRY_AFTER, SOURCE_SILENCE_MAX};
+use crate::limits::{FETCHED_KEYS_MAX, MOVE_IN_FLIGHT_MAX, SOURCE_RETRY_AFTER, SOURCE_SILENCE_MAX};
 use crate::progress::Progress;
 use gtstore_client::store::IN_FLIGHT_BYTES;
 use gtstore_net::clock;
@@ -155,7 +155,7 @@ impl Mover<'_> {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.replica.queued_keys() >= IMPORT_IN_FLIGHT || self.replica.queued_bytes() >= IN_FLIGHT_BYTES
+        self.replica.queued_keys() >= MOVE_IN_FLIGHT_MAX || self.replica.queued_bytes() >= IN_FLIGHT_BYTES
     }
 
     /// Writes all queued commands to the cluster. Then it fetches from the source each key whose state in the cluster

@@ -12,7 +12,7 @@ use crate::exit::{CommandResult, Exit, Failure, exit_of};
 use crate::files::collection::commands;
 use crate::files::databases::keyspace_of;
 use crate::files::load::create_database;
-use crate::limits::{IMPORT_IN_FLIGHT, MOVE_BATCH_WAIT, MOVE_IN_FLIGHT_MIN};
+use crate::limits::{MOVE_BATCH_WAIT, MOVE_IN_FLIGHT_MAX, MOVE_IN_FLIGHT_MIN};
 use crate::options::Format;
 use crate::output::bytes_cell;
 use bytes::Bytes;
@@ -213,7 +213,7 @@ impl Target {
         if began.elapsed() > MOVE_BATCH_WAIT * rounds.max(1) as u32 {
             self.window = (window / 2).max(MOVE_IN_FLIGHT_MIN);
         } else if rounds > 1 {
-            self.window = (window * 2).min(IMPORT_IN_FLIGHT);
+            self.window = (window * 2).min(MOVE_IN_FLIGHT_MAX);
         }
         Ok(wave)
     }

@@ -102,7 +102,7 @@ impl Checked {
             (0, Some(_)) => Asked::W,
             // A read of one copy is the only alternative to a strong keyspace's majority.
             (1, None) if settings.r > 1 => Asked::Own(1),
-            _ if keyspace.is_strong() || request.is_mirrored() => Asked::W,
+            _ if keyspace.is_strong() || request.is_mirrored() || request.is_bundle() => Asked::W,
             _ if request.is_command() => return Err(Rejection::NotStrong),
             (count, _) if count > settings.n => return Err(Rejection::BadQuorum { n: settings.n }),
             (count, _) => Asked::Own(count),

@@ -6,6 +6,7 @@
 //!             |  --a strong keyspace--> strong, at the shard's leader; a get tries confirm first
 //!             '--this node does not hold the key, or cannot serve it--> forward --> begin, on an owner
 //! a transaction --> transaction --steps--> strong, at the leader of each key and of its record
+//! a bundle of puts --> bundle --> a draft for each put, or one job of strong
 //! a page of keys for the Redis port --> scan --> the copies of all nodes
 //! a keyspace that is over its bound --> bounds --deletes--> write, or strong
 //! ```
@@ -16,6 +17,7 @@
 //! [`Requests::coordinate`].
 
 mod bounds;
+mod bundle;
 mod check;
 mod confirm;
 mod forward;
@@ -28,6 +30,7 @@ mod trace;
 mod transaction;
 mod write;
 
+pub use bundle::Bundles;
 pub use check::Checked;
 pub use request::ReplyTo;
 pub use scan::{estimate_keys, keys_in_slot};
@@ -393,6 +396,9 @@ impl Requests {
                 self.strong.begin(to, request, checked, loaded, env).map(|()| None)?
             }
             Some(_) if env.is_sealed(checked.place.keyspace) => return Err(Rejection::Sealed.into()),
+            Some(write) if request.is_bundle() => {
+                return Ok(self.write_bundle(to, (request, write), checked.deadline, env)?);
+            }
             Some(command) if request.is_command() => {
                 let mirrored = Mirrored::admit(request.key, command, checked, env)?;
                 self.write(to, (request, &mirrored.write(command)), checked, loaded, env)?.map(Row::Write)
@@ -433,6 +439,10 @@ impl Requests {
             }
             return self.writes.add(to, (request, write), checked, loaded, env);
         };
+        // A bundle needs exactly one answer for each put, which a retry that waits for another attempt may not get.
+        if matches!(to, ReplyTo::Bundle(_)) {
+            return Err(Rejection::Unconfirmed.into());
+        }
         if let Some(first) = applied.row.and_then(|row| self.unanswered(row, name, env)) {
             first.answer_also(to);
             return Ok(None);

@@ -1,5 +1,6 @@
 //! What all kinds of request have in common: how they are driven, and how they answer.
 
+use super::bundle::PutId;
 use crate::base::Requester;
 use crate::env::Env;
 use crate::io::{Answer, Answers, Output};
@@ -8,6 +9,7 @@ use crate::traffic::Served;
 use bytes::Bytes;
 use gtstore_engine::Wanted;
 use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::client::bundle::Fate;
 use gtstore_protocol::wire::client::{ClientReply, DATA_REPLY, DataReply, DataResult, Provenance, Rejection};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::field::Field;
@@ -48,8 +50,13 @@ pub(super) enum NotBegun {
 /// Who awaits the answer to a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplyTo {
-    Client { requester: Requester, asked_at: Instant },
+    Client {
+        requester: Requester,
+        asked_at: Instant,
+    },
     Forwarder(Requester),
+    /// The request is a put of a bundle in an eventual keyspace.
+    Bundle(PutId),
 }
 
 impl From<Rejection> for NotBegun {
@@ -76,6 +83,10 @@ impl ReplyTo {
                 env.base.out.push(Output::Reply { conn, request, message: ClientReply::Data(reply) });
             }
             ReplyTo::Forwarder(requester) => env.base.reply(requester, PeerReply::Forwarded(reply)),
+            ReplyTo::Bundle(put) => {
+                let is_stored = matches!(reply.result, DataResult::Stored { .. });
+                put.end(if is_stored { Fate::Stored } else { Fate::InDoubt }, env);
+            }
         }
     }
 
@@ -93,26 +104,30 @@ pub(super) fn answer_all(
     requesters: impl Iterator<Item = (ReplyTo, Range<usize>)>,
     env: &mut Env,
 ) {
-    let (now, traffic) = (env.base.now, &mut env.traffic);
+    let now = env.base.now;
     let mut to = Vec::with_capacity(requesters.size_hint().1.unwrap_or(0));
     // Clients that asked at the same time are counted together.
     let (mut since, mut clients) = (started, 0);
     for (requester, result) in requesters {
-        traffic.quorum_answered(now, started);
+        env.traffic.quorum_answered(now, started);
         let (Requester { conn, request }, kind) = match requester {
             ReplyTo::Client { requester, asked_at } => {
                 if asked_at != since {
-                    traffic.statistics.answered(now.wall, now.mono.micros_since(since), served, clients);
+                    env.traffic.statistics.answered(now.wall, now.mono.micros_since(since), served, clients);
                     (since, clients) = (asked_at, 0);
                 }
                 clients += 1;
                 (requester, DATA_REPLY)
             }
             ReplyTo::Forwarder(requester) => (requester, FORWARDED),
+            ReplyTo::Bundle(put) => {
+                put.end(Fate::Stored, env);
+                continue;
+            }
         };
         to.push(Answer { conn, request, kind, result });
     }
-    traffic.statistics.answered(now.wall, now.mono.micros_since(since), served, clients);
+    env.traffic.statistics.answered(now.wall, now.mono.micros_since(since), served, clients);
     // A buffer that is exactly full becomes `Bytes` without a second allocation.
     let mut encoded = Writer::with_capacity(Provenance::BYTES_MIN);
     by.write(&mut encoded);

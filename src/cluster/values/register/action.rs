@@ -155,6 +155,8 @@ impl Register {
             Action::Mirror { until, ref order, .. } => {
                 return self.obey_mirror(order, until, stamp, rules, paging).map(Acted::Replies);
             }
+            // The leader runs the puts of a bundle one by one.
+            Action::Bundle { .. } => return Err(Status::WrongKind),
             // `Action` may gain variants. An unknown one is not refused as `Unmet`, because callers retry after that
             // status.
             _ => return Err(Status::WrongKind),

@@ -5,7 +5,8 @@
 //!
 //! Reading order: `check` (calls rejected locally), `row` (a call in flight), this file (inputs), `place`
 //! (choosing a server and sending), `answer` (replies), `route` and `servers` (what is known about the
-//! cluster), `budget` (retries), `time` (the clock for deadlines), `names` (operation ids), `strong`.
+//! cluster), `budget` (retries), `time` (the clock for deadlines), `names` (operation ids), `strong`, `bundle` (many
+//! puts in one request).
 //!
 //! Import and export turn on [`Client::insist`]: their calls are retried for ten seconds while nodes are down or
 //! overloaded, a write under its original operation id. No user is waiting for any single one of those calls.
@@ -14,6 +15,7 @@
 
 mod answer;
 mod budget;
+mod bundle;
 mod check;
 mod names;
 mod place;
@@ -36,6 +38,7 @@ use crate::version::{Content, Context};
 use crate::wire::client::{Rejection, Request, Terms, Write};
 use crate::wire::hello::{Server, clusters_meet};
 use budget::{Budget, Jitter};
+use bundle::Bundles;
 use names::Names;
 use route::Route;
 use row::{Applied, Job, Left, Owner, Patience, Phase, Row, RowId, Trouble};
@@ -86,6 +89,7 @@ pub struct Client {
     last_request: u64,
     names: Names,
     strong: StrongKeyspaces,
+    bundles: Bundles,
     number: u32,
     insists: bool,
     yields: bool,
@@ -124,6 +128,7 @@ impl Client {
             last_request: 0,
             names: Names::new(options.id),
             strong: StrongKeyspaces::default(),
+            bundles: Bundles::default(),
             number: 0,
             insists: false,
             yields: false,
@@ -135,7 +140,7 @@ impl Client {
     /// The number of unfinished calls, including the client's own requests for contacts or a table.
     #[must_use]
     pub fn pending(&self) -> usize {
-        self.rows.len()
+        self.rows.len() + self.bundles.calls - self.bundles.in_flight()
     }
 
     /// The short display number that the cluster gave this client; 0 before the first contact.
@@ -164,6 +169,13 @@ impl Client {
     #[doc(hidden)]
     pub fn yield_puts(&mut self, yields: bool) {
         self.yields = yields;
+    }
+
+    /// Sets whether new puts may share a request. Those that are made before the next tick then travel in bundles, and
+    /// their answers have no context. For import and restore.
+    #[doc(hidden)]
+    pub fn bundle_puts(&mut self, bundles: bool) {
+        self.bundles.is_on = bundles;
     }
 
     /// Sets whether a request waits at a silent server until its deadline. That is for requests or replies that may
@@ -213,12 +225,14 @@ impl Client {
 
     fn call(&mut self, now: Now, call: CallId, request: Call, ttl_ms: u32, out: &mut Vec<Output>) {
         let bytes = request.payload_bytes();
-        if self.rows.len() >= CLIENT_CALLS_MAX || self.bytes + bytes > CLIENT_BYTES_MAX {
+        if self.pending() >= CLIENT_CALLS_MAX || self.bytes + bytes > CLIENT_BYTES_MAX {
             let text = "the client has too many calls in progress; wait for some to be answered";
             let error =
                 Error { reason: Some(Rejection::Overloaded.into()), ..Error::new(ErrorKind::Failed, text) };
             return out.push(Output::Done { call, outcome: Err(error) });
         }
+        let alone = if self.bundles.is_on { self.gather(now, call, request, ttl_ms) } else { Some(request) };
+        let Some(request) = alone else { return };
         let job = match job_of(request) {
             Ok(job) => job,
             Err(error) => return out.push(Output::Done { call, outcome: Err(error) }),
@@ -231,7 +245,7 @@ impl Client {
     /// Creates the state (row) of a new call, and looks for a server to send it to.
     fn begin(&mut self, now: Now, owner: Owner, job: Job, ttl_ms: u32, bytes: usize, out: &mut Vec<Output>) {
         let ttl_ms = if ttl_ms == 0 { self.options.ttl_ms } else { ttl_ms }.min(REQUEST_TTL_MS_MAX);
-        let insists = self.insists && matches!(owner, Owner::Caller(_));
+        let insists = self.insists && matches!(owner, Owner::Caller(_) | Owner::Bundle(_));
         self.last_row += 1;
         let row = Row {
             owner,
@@ -240,6 +254,7 @@ impl Client {
             ttl_ms,
             insists_until: if insists { now.mono.after_ms(INSIST_MS) } else { now.mono },
             yields: self.yields,
+            shares_name: false,
             began: self.time.to_true(now.mono),
             phase: Phase::Placing,
             sent: now.mono,
@@ -372,6 +387,7 @@ impl Client {
 
     /// Handles every call in progress whose timer has expired.
     fn tick(&mut self, now: Now, out: &mut Vec<Output>) {
+        self.send_gathered(now, out);
         while let Some(&(at, id)) = self.timers.first() {
             if at > now.mono {
                 break;
@@ -493,32 +509,46 @@ impl Client {
     /// Completes a call that has been removed from `rows`. If long retries are on ([`Client::insist`]), a transient
     /// failure restarts the call instead.
     fn finish(&mut self, now: Now, row: &Row, outcome: Outcome, out: &mut Vec<Output>) {
-        if let Err(error) = &outcome
-            && now.mono < row.insists_until
-            && error.may_pass()
-            && !self.is_forgotten(now, row)
+        // The puts of a bundle are restarted one by one, so that a key that cannot be written fails no other.
+        if outcome.as_ref().is_err_and(Error::may_pass)
+            && self.may_restart(now, row)
+            && !matches!(row.owner, Owner::Bundle(_))
         {
             self.forget_requests(row);
-            let rest_ms = INSIST_REST_MS + self.jitter.below(INSIST_REST_MS);
+            let wake = self.restart_at(now);
             self.last_row += 1;
-            return self.park(RowId(self.last_row), row.anew(now.mono.after_ms(rest_ms)));
+            return self.park(RowId(self.last_row), row.anew(wake));
         }
         self.end(now, row, outcome, out);
+    }
+
+    /// Whether a transient failure restarts this call.
+    fn may_restart(&self, now: Now, row: &Row) -> bool {
+        now.mono < row.insists_until && !self.is_forgotten(now, row)
+    }
+
+    /// When a call that is restarted now goes on.
+    fn restart_at(&mut self, now: Now) -> Instant {
+        now.mono.after_ms(INSIST_REST_MS + self.jitter.below(INSIST_REST_MS))
     }
 
     /// Completes a call with this outcome, without any further retry.
     fn end(&mut self, now: Now, row: &Row, outcome: Outcome, out: &mut Vec<Output>) {
         self.forget_requests(row);
         self.bytes -= row.bytes;
-        if let Job::Write { write, applied: Applied::No | Applied::Maybe, .. } = &row.job {
-            self.names.free(write.op);
-        }
+        let mut shares_name = row.shares_name;
         match row.owner {
             Owner::Caller(call) => {
                 out.push(Output::Done { call, outcome: outcome.map_err(|error| self.with_distance(error)) });
             }
+            Owner::Bundle(number) => shares_name = self.end_bundle(now, (number, row), outcome, out),
             Owner::Contacts => self.contacts_told(now, outcome, out),
             Owner::Table => self.table_told(now, outcome, out),
+        }
+        if let Job::Write { write, applied: Applied::No | Applied::Maybe, .. } = &row.job
+            && !shares_name
+        {
+            self.names.free(write.op);
         }
     }
 
@@ -580,7 +610,8 @@ impl Machine for Client {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.timers.first().map(|timer| self.time.to_true(timer.0))
+        let timer = self.timers.first().map(|timer| timer.0);
+        timer.into_iter().chain(self.bundles.due()).min().map(|at| self.time.to_true(at))
     }
 }
 

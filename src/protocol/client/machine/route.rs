@@ -143,6 +143,11 @@ impl Route {
         self.pick_contact(avoid, servers, now)
     }
 
+    /// Whether requests for the keys of this owner may be sent to it now.
+    pub(crate) fn may_ask(&self, node: NodeId, servers: &Servers, now: Now) -> bool {
+        self.owners.get(&node).is_some_and(|&id| servers.is_prompt(id, now))
+    }
+
     /// An owner of the key that is neither slow nor in backoff, if there is one.
     fn pick_owner(
         &self,
@@ -164,8 +169,7 @@ impl Route {
             .holders(n)
             .map(|holder| leaders.as_mut().and_then(Iterator::next).unwrap_or(holder))
             .filter_map(|node| self.owners.get(&node).copied())
-            .filter(|&id| Some(id) != avoid && servers.is_usable(id, now))
-            .filter(|&id| !servers.is_slow(id, now) && !servers.is_doubted(id, now))
+            .filter(|&id| Some(id) != avoid && servers.is_prompt(id, now))
             .collect();
         match self.mode {
             Routing::Forwarder | Routing::Direct => owners.first().copied(),

@@ -26,6 +26,8 @@ pub(crate) struct RowId(pub(crate) u64);
 pub(crate) enum Owner {
     /// The application, which made the call with this id.
     Caller(CallId),
+    /// The callers of the puts in the bundle with this number.
+    Bundle(u64),
     /// The client itself, which asked for contacts.
     Contacts,
     /// The client itself, which asked for the table.
@@ -127,6 +129,8 @@ pub(crate) struct Row {
     pub(crate) insists_until: Instant,
     /// True for a put that must lose against every other write of its key.
     pub(crate) yields: bool,
+    /// True for a put that has left a bundle. Other puts may have its operation id too, so that is never reused.
+    pub(crate) shares_name: bool,
     /// When the call was made, on the real monotonic clock. Unlike the clock for deadlines, that includes the time for
     /// which the client was paused.
     pub(crate) began: Instant,

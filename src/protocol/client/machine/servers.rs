@@ -170,6 +170,11 @@ impl Servers {
         })
     }
 
+    /// Whether the server is neither in backoff, nor slow to welcome us or to answer.
+    pub(crate) fn is_prompt(&self, id: ServerId, now: Now) -> bool {
+        self.is_usable(id, now) && !self.is_slow(id, now) && !self.is_doubted(id, now)
+    }
+
     /// Whether there are servers, and the last dial of each of them was refused.
     pub(crate) fn all_refuse(&self, ids: &[ServerId]) -> bool {
         !ids.is_empty()

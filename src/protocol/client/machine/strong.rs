@@ -104,7 +104,9 @@ impl Client {
     /// Sends a write again under a new id and stamp. The caller must be sure that no attempt of it was applied.
     pub(super) fn restamp(&mut self, now: Now, id: RowId, mut row: Row, out: &mut Vec<Output>) {
         if let Job::Write { write, applied, .. } = &mut row.job {
-            self.names.free(write.op);
+            if !std::mem::take(&mut row.shares_name) {
+                self.names.free(write.op);
+            }
             *applied = Applied::Unsent;
         }
         row.restamps += 1;

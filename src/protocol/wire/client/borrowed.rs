@@ -86,6 +86,12 @@ impl<'a> RequestRef<'a> {
         matches!(self.payload(), Some(Payload::Command(encoded)) if Command::is_mirror(encoded))
     }
 
+    /// Whether the request carries a bundle of puts.
+    #[inline]
+    pub fn is_bundle(&self) -> bool {
+        matches!(self.payload(), Some(Payload::Command(encoded)) if Command::is_bundle(encoded))
+    }
+
     /// The write and the encoded [`TransactionCall`](super::TransactionCall), if the request carries a transaction.
     #[inline]
     pub fn transaction(&self) -> Option<(&WriteRef<'a>, &'a [u8])> {

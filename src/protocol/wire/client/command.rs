@@ -1,9 +1,11 @@
 //! Commands for the keys of strong keyspaces, and their effects. [`v1`](super::v1) says how they travel.
 
+use super::bundle::BundledPut;
+use crate::limits::bundle::BUNDLE_PUTS_MAX;
 use crate::limits::{COMMAND_BYTES_MAX, LARGE_COMMAND_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::types::{KeyspaceId, WallMs};
 use crate::wire::codec::DecodeError;
-use crate::wire::field::{Max, decode, encode};
+use crate::wire::field::{List, Max, decode, encode};
 use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
 use std::fmt;
@@ -96,6 +98,15 @@ pub enum Action {
         /// The encoded operation.
         order: Bytes,
     },
+    /// Stores the values of many keys, each by itself. It needs protocol level 11, and an eventual keyspace accepts it
+    /// too. The call's key is that of the first put.
+    #[doc(hidden)]
+    Bundle {
+        /// W for these puts; 0 for the keyspace's setting.
+        quorum: u8,
+        /// The puts. Their keys differ, and only those with the owners of the first are sure to be tried.
+        puts: Vec<BundledPut>,
+    },
 }
 
 /// The result of a [`Command`].
@@ -155,6 +166,7 @@ enums! {
         8 => Lease { holder: Max<VALUE_BYTES_MAX>, ms },
         9 => Restore { kind, value: Max<LARGE_COMMAND_BYTES_MAX>, version },
         10 => Mirror { keyspace, until, grows, order: Max<LARGE_COMMAND_BYTES_MAX> },
+        11 => Bundle { quorum, puts: List<BUNDLE_PUTS_MAX> },
     }
     Status, "status" {
         0 => Applied, 1 => Unmet, 2 => Missing, 3 => NotANumber, 4 => Overflow, 5 => TooLarge, 6 => WrongKind,
@@ -205,6 +217,13 @@ impl Command {
         matches!(encoded, [0, 10, ..])
     }
 
+    /// Whether this encoded command is an [`Action::Bundle`].
+    #[inline]
+    #[doc(hidden)]
+    pub fn is_bundle(encoded: &[u8]) -> bool {
+        matches!(encoded, [0, 11, ..])
+    }
+
     #[doc(hidden)]
     pub fn decode(value: Bytes) -> Result<Self, DecodeError> {
         decode(value)
@@ -218,6 +237,7 @@ impl Action {
     pub fn adds_value(&self) -> bool {
         match self {
             Action::Put(_) | Action::Add(_) | Action::Append(_) | Action::Restore { .. } => true,
+            Action::Bundle { .. } => true,
             Action::Redis { grows, .. } | Action::Mirror { grows, .. } => *grows,
             // A renewal has an empty `holder`, and must succeed even when the disk is nearly full.
             Action::Lease { holder, .. } => !holder.is_empty(),
@@ -233,6 +253,7 @@ impl Action {
             Action::Ttl => true,
             Action::Redis { writes, .. } => !writes,
             Action::Mirror { until, .. } => until.is_none(),
+            Action::Bundle { .. } => false,
             Action::Put(_) | Action::Add(_) | Action::Append(_) | Action::Lease { .. } => false,
             Action::Delete | Action::Expire(_) | Action::Persist | Action::Restore { .. } => false,
         }
@@ -246,6 +267,7 @@ impl Action {
             Action::Expire(_) => true,
             Action::Redis { writes, .. } => *writes,
             Action::Mirror { until, .. } => until.is_some(),
+            Action::Bundle { puts, .. } => puts.iter().any(|put| put.ttl_ms.is_some()),
             Action::Put(_) | Action::Add(_) | Action::Append(_) | Action::Lease { .. } => false,
             Action::Delete | Action::Persist | Action::Ttl | Action::Restore { .. } => false,
         }

@@ -5,6 +5,8 @@
 
 mod addresses;
 mod borrowed;
+#[doc(hidden)]
+pub mod bundle;
 mod command;
 pub mod cursor;
 mod encoding;

@@ -36,6 +36,8 @@ pub(super) struct Cluster {
     fault: Option<(Fault, u64)>,
     is_stormy: bool,
     trap: Option<Trap>,
+    /// The calls of each lot of writes that a restore has begun.
+    lots: VecDeque<Vec<usize>>,
 }
 
 /// A race that is staged on purpose, because random faults would seldom produce it.
@@ -75,6 +77,7 @@ impl Cluster {
             fault,
             is_stormy: true,
             trap: None,
+            lots: VecDeque::new(),
         }
     }
 
@@ -134,9 +137,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// Sets whether the restoring client's puts yield to other clients' writes.
-    fn yield_puts(&mut self, yields: bool) {
+    /// Makes the first client send its puts as an import or a restore does, or as usual again.
+    pub(super) fn set_loading(&mut self, is_loading: bool, yields: bool) {
         if let Running::Client(client) = &mut self.stage.world.procs[self.stage.clients[0].0].running {
+            client.bundle_puts(is_loading);
+            client.insist(is_loading);
             client.yield_puts(yields);
         }
     }
@@ -314,11 +319,19 @@ impl Writes for Cluster {
         Ok(self.stage.ask_all(0, calls))
     }
 
-    fn put_yielding(&mut self, puts: Vec<Call>) -> Result<Vec<Outcome>, Error> {
-        self.yield_puts(true);
-        let outcomes = self.call_all(puts);
-        self.yield_puts(false);
-        outcomes
+    fn begin(&mut self, writes: Vec<Call>, yields: bool) -> Result<(), Error> {
+        self.set_loading(true, yields);
+        self.lots.push_back(writes.into_iter().map(|write| self.stage.call(0, write)).collect());
+        self.set_loading(false, false);
+        Ok(())
+    }
+
+    fn has_room(&self) -> bool {
+        self.lots.len() < 2
+    }
+
+    fn end_oldest(&mut self) -> Result<Vec<Outcome>, Error> {
+        Ok(self.lots.pop_front().into_iter().flatten().map(|call| self.stage.outcome(call)).collect())
     }
 }
 

@@ -6,9 +6,11 @@
 //! |---|---|
 //! | `cluster` | the backup's connections, and the faults that strike while it waits |
 //! | `books` | the clients' writes, and what a backup must have of them |
+//! | `loading` | bundles of puts whose replies are lost |
 
 mod books;
 mod cluster;
+mod loading;
 
 use super::stage::{FAR, KEYSPACE, Stage};
 use crate::climate::Climate;
@@ -63,6 +65,7 @@ pub fn run_backups(seed: u64, planted: Planted) -> Result<(), String> {
         run.back_up(left == 0)?;
     }
     run.restore()?;
+    loading::lose_replies(&mut run.cluster)?;
     if seed % ABANDONING_SEEDS == 1 {
         run.abandon()?;
     }
@@ -222,6 +225,7 @@ impl Run {
     }
 
     fn write(&mut self, keyspace: &str, entries: &[Entry]) -> Result<(), Error> {
+        loading::learn_table(&mut self.cluster, keyspace);
         let destination =
             Destination { keyspace: keyspace.to_owned(), conflict: Conflict::Lww, is_in_use: false };
         let mut restoring = Restoring::new(destination, WallMs(0), self.planted);

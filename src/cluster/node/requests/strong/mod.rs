@@ -471,7 +471,7 @@ impl Strong {
         match work {
             Work::Call(call) => match call.to {
                 ReplyTo::Forwarder(to) => call.hand_back(to, env),
-                ReplyTo::Client { .. } => self.returned.push((key, call)),
+                ReplyTo::Client { .. } | ReplyTo::Bundle(_) => self.returned.push((key, call)),
             },
             Work::Step(step) => self.stepped.push(step.refusal(Rejection::NoQuorum)),
             Work::Rewrite(_) | Work::Reclaim(..) => {}

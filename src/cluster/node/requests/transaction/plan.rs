@@ -26,7 +26,9 @@ pub(super) fn split(
     keys.sort_unstable();
     keys.dedup();
     let mut ops = transaction.then.iter().chain(&transaction.otherwise);
-    if ops.any(|op| matches!(op.action, Some(Action::Restore { .. } | Action::Mirror { .. }))) {
+    if ops.any(|op| {
+        matches!(op.action, Some(Action::Restore { .. } | Action::Mirror { .. } | Action::Bundle { .. }))
+    }) {
         return Err(Rejection::BadCommand);
     }
     let batches = transaction.then.iter().filter(|op| matches!(op.action, Some(Action::Redis { .. })));

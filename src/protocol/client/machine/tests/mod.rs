@@ -11,6 +11,7 @@ use crate::wire::client::{
 use crate::wire::encode_table;
 
 mod addresses;
+mod bundle;
 mod cut_off;
 mod denied;
 mod slow;

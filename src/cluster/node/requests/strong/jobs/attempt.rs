@@ -311,7 +311,19 @@ impl<'a> Attempt<'a> {
     /// Ends an attempt that has changed keys, by adding them and the keys that it has read to the next atomic multi-key
     /// proposal.
     pub fn commit<'k>(self, used: impl Iterator<Item = Used<'k>>, env: &Env) -> Needs {
-        let flight = self.leader.flights.draft(Kind::Hold, self.scope.home, env);
+        self.commit_as(Kind::Hold, used, env)
+    }
+
+    /// Like [`commit`](Self::commit), for changes that need not be chosen together. They join a held frame only if they
+    /// have pages, or may build on keys that are in one.
+    pub fn commit_each<'k>(self, used: impl Iterator<Item = Used<'k>>, env: &Env) -> Needs {
+        let has_frame = self.leader.flights.find_draft(Kind::Hold, self.scope.home, env).is_some();
+        let kind = if has_frame || !self.pages.is_empty() { Kind::Hold } else { Kind::Accept };
+        self.commit_as(kind, used, env)
+    }
+
+    fn commit_as<'k>(self, kind: Kind, used: impl Iterator<Item = Used<'k>>, env: &Env) -> Needs {
+        let flight = self.leader.flights.draft(kind, self.scope.home, env);
         let is_needed =
             |used: &Used<'_>| !used.asked.overwrites && !env.is_planted(Mutant::FrameWithoutReads);
         for Used { asked, shard, register, is_changed } in

@@ -3,6 +3,7 @@
 use super::own_pages::OwnPages;
 use crate::base::Requester;
 use crate::env::Env;
+use crate::requests::bundle;
 use crate::requests::check::{Checked, check_mirror};
 use crate::requests::noting::About;
 use crate::requests::request::{NotBegun, ReplyTo};
@@ -142,6 +143,9 @@ impl Call {
         if let Action::Mirror { keyspace, .. } = command.action {
             check_mirror(keyspace, checked, env)?;
         }
+        if let Action::Bundle { puts, .. } = &command.action {
+            bundle::check(request, puts, env)?;
+        }
         if is_reserved(request.key) && !call.is_for_page && !is_script_key(request.key) {
             let batch = match &command.action {
                 Action::Redis { batch, .. } if is_address(request.key) => batch,
@@ -173,6 +177,11 @@ impl Call {
 
     pub fn is_read(&self) -> bool {
         self.operation.as_ref().is_none_or(|operation| operation.command.is_read())
+    }
+
+    #[inline]
+    pub fn is_bundle(&self) -> bool {
+        self.operation.as_ref().is_some_and(|it| matches!(it.command.action, Action::Bundle { .. }))
     }
 
     /// Marks the batch of Redis commands as a long step, which has higher limits on size and work, and extends its
@@ -239,7 +248,7 @@ impl Call {
     /// Turns the call's outcome into a reply, and counts the call as answered in the statistics.
     #[inline(always)]
     pub fn reply(self, key: &[u8], by: &Provenance, env: &mut Env) -> Option<DataReply> {
-        let (is_read, outcome) = (self.is_read(), self.outcome?);
+        let (is_read, is_bundle, outcome) = (self.is_read(), self.is_bundle(), self.outcome?);
         let key_mark = env.replica.key_marks(self.checked.place.keyspace).of(key);
         let mut by = Provenance { trace: if self.is_traced { by.trace.clone() } else { Vec::new() }, ..*by };
         env.traffic.quorum_answered(env.base.now, self.started);
@@ -258,6 +267,9 @@ impl Call {
                 }
                 _ => DataResult::Refused(Rejection::Changed.into()),
             },
+            Outcome::Ran(Ran::Replied { replies, .. }) if is_bundle => {
+                bundle::result_of(replies, self.started, env)
+            }
             Outcome::Ran(Ran::Replied { replies, .. }) => DataResult::of_replies(replies, !is_read),
             Outcome::Ran(Ran::WrongClock(time)) if !self.may_be_applied => {
                 return Some(DataReply::wrong_clock(by, time));
@@ -320,7 +332,7 @@ impl Call {
             (Behind::Lock, _) => Rejection::Contended,
             (Behind::Calls, _) => Rejection::Overloaded,
             (Behind::Votes, ReplyTo::Forwarder(_)) => Rejection::Expired,
-            (Behind::Votes, ReplyTo::Client { .. }) => Rejection::NoQuorum,
+            (Behind::Votes, ReplyTo::Client { .. } | ReplyTo::Bundle(_)) => Rejection::NoQuorum,
         };
         self.refuse(key, reason, env);
     }

@@ -390,10 +390,11 @@ impl Job {
     }
 
     pub fn has_several_keys(&self) -> bool {
-        matches!(
-            self.work,
-            Work::Call(Call { batch: Some(_), .. }) | Work::Step(StepCall { step: Step::Whole { .. }, .. })
-        )
+        match &self.work {
+            Work::Call(call) => call.batch.is_some() || call.is_bundle(),
+            Work::Step(call) => matches!(call.step, Step::Whole { .. }),
+            Work::Rewrite(_) | Work::Reclaim(..) => false,
+        }
     }
 
     /// For a transaction's step that takes a lock: when it stops waiting for another transaction's lock.
@@ -463,7 +464,9 @@ impl Job {
                 ReplyTo::Client { .. } if is_stranded && call.is_half_spent(now) => {
                     call.refuse(&self.key, Rejection::NoQuorum, env);
                 }
-                ReplyTo::Forwarder(_) | ReplyTo::Client { .. } => return Some(call.expiry()),
+                ReplyTo::Forwarder(_) | ReplyTo::Client { .. } | ReplyTo::Bundle(_) => {
+                    return Some(call.expiry());
+                }
             },
             Work::Step(step) if step.deadline <= now || (is_stranded && step.to.conn.is_some()) => {
                 stepped.push(step.refusal(if is_stranded {

@@ -68,6 +68,7 @@ impl Leader {
         self.check_claims(job, env)?;
         match &job.work {
             Work::Call(call) if call.batch.is_some() => self.run_batch(job, rules, env),
+            Work::Call(call) if call.is_bundle() => self.run_bundle(job, rules, env),
             Work::Step(call) if matches!(call.step, Step::Whole { .. }) => self.run_whole(job, rules, env),
             Work::Reclaim(..) => self.reclaim(job, rules, env),
             Work::Call(_) | Work::Step(_) | Work::Rewrite(_) => self.run_on_key(job, term, rules, env),

@@ -16,6 +16,7 @@
 //! | [`single`] | running a job on one key |
 //! | [`attempt`] | running a job on several keys, on copies of their registers |
 //! | [`whole`] | running a transaction whose keys are of one group |
+//! | [`bundle`] | running the puts of a bundle |
 //! | [`reclaim`] | running the jobs that evict keys and delete orphaned pages |
 //! | [`latest`] | reading the register that a job builds on |
 //! | [`loads`] | jobs that wait for the disk |
@@ -25,6 +26,7 @@
 //! | [`propose`] | turning a flight into a proposal, and applying the decision |
 
 pub(super) mod attempt;
+mod bundle;
 pub(super) mod call;
 pub(super) mod cell;
 pub(super) mod copy;
