@@ -412,6 +412,7 @@ impl Manager {
         self.plan_when_due(now, &mut next);
         self.retire(&mut next);
         self.grant_levels(now.mono, &mut next, &mut replies);
+        next.deal_leaders(&self.table);
         let same = Table { epoch: self.table.epoch, ..next.clone() } == self.table;
         for (reply_to, result) in done {
             replies.push(reply_to.reply(match result {

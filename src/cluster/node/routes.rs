@@ -4,7 +4,7 @@
 //! peers and count the same replies, so they can share a batch.
 
 use gtstore_protocol::limits::REPLICAS_MAX;
-use gtstore_protocol::ring::{Copies, Sector, Slot, Table};
+use gtstore_protocol::ring::{Copies, Leaders, Sector, Slot, Table};
 use gtstore_protocol::types::{Epoch, KeyspaceId, NodeId, SectorId, Shard};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -33,11 +33,16 @@ pub struct Routes {
     routes: [[OnceCell<Vec<Route>>; REPLICAS_MAX + 1]; REPLICAS_MAX + 1],
     /// The keyspaces whose placement is changing. Their owners are those of no sector.
     relocations: OnceCell<BTreeMap<KeyspaceId, Relocation>>,
-    /// By number of copies, then by sector: the holders in the order in which they lead the first strong keyspace.
-    leaders: [OnceCell<Vec<Vec<NodeId>>>; REPLICAS_MAX + 1],
+    /// By number of copies: the plain orders in which the holders lead the first strong keyspace.
+    leaders: [Orders; REPLICAS_MAX + 1],
+    /// By number of copies, then by turn: the orders that the table has dealt for spread keyspaces.
+    dealt: [[Orders; REPLICAS_MAX]; REPLICAS_MAX + 1],
     /// The fallbacks, indexed by sector.
     fallbacks: OnceCell<Vec<OnceCell<Vec<NodeId>>>>,
 }
+
+/// For each sector, its holders in the order in which they lead.
+type Orders = OnceCell<Vec<Vec<NodeId>>>;
 
 /// The owners and routes of a keyspace whose placement is changing, indexed by sector.
 #[derive(Debug)]
@@ -67,9 +72,12 @@ impl Routes {
         }
     }
 
-    /// The same nodes as `Sector::leaders` gives, without sorting for each request.
+    /// The same nodes as `Table::leaders_of` gives, without sorting for each request.
     #[inline]
     pub fn leaders(&self, table: &Table, shard: Shard, n: u8) -> impl Iterator<Item = NodeId> + use<'_> {
+        if !table.leaders.is_empty() && !table.homes.now.contains_key(&shard.0) {
+            return self.dealt(table, shard, n.into()).iter().chain(&[][..]).copied();
+        }
         let of_first = |sector: &Sector| sector.leaders(KeyspaceId::FIRST_STRONG, n.into()).collect();
         let all = self
             .leaders
@@ -86,6 +94,13 @@ impl Routes {
     pub fn fallbacks(&self, table: &Table, sector: SectorId) -> &[NodeId] {
         let all = self.fallbacks.get_or_init(|| vec![OnceCell::new(); table.sectors.len()]);
         all.get(usize::from(sector.0)).map_or(&[], |known| known.get_or_init(|| table.fallbacks(sector)))
+    }
+
+    fn dealt(&self, table: &Table, (keyspace, sector): Shard, n: usize) -> &[NodeId] {
+        let order = |sector: &Sector| table.leaders.order(sector, keyspace, n).collect();
+        let all = self.dealt.get(n).and_then(|turns| turns.get(Leaders::turn(keyspace, n)));
+        let all = all.map(|all| all.get_or_init(|| table.sectors.iter().map(order).collect()));
+        all.and_then(|all| all.get(usize::from(sector.0))).map_or(&[], Vec::as_slice)
     }
 
     #[inline]
@@ -140,6 +155,7 @@ fn routes_of(sectors: &[Sector], me: NodeId, copies: Copies) -> Vec<Route> {
 mod tests {
     use super::*;
     use crate::tests::{settled, table};
+    use gtstore_protocol::ring::{Durability, KeyspaceSettings, Level};
 
     #[test]
     fn nodes_and_clients_agree_on_the_leaders() {
@@ -151,6 +167,23 @@ mod tests {
                     .leaders(&table, (keyspace, SectorId(0)), n)
                     .eq(table.sectors[0].leaders(keyspace, n.into()))
             );
+        }
+    }
+
+    #[test]
+    fn nodes_and_clients_agree_on_the_leaders_that_the_table_has_dealt() {
+        let before = table(1, settled(&[1, 2, 3]));
+        let mut table = Table { level: Level::NEWEST, ..before.clone() };
+        let owners = [[1, 2, 3], [2, 3, 4], [3, 4, 1], [4, 1, 2]];
+        table.sectors = owners.map(|ids| Sector { slots: settled(&ids), ..Sector::default() }).into();
+        let create = |name| table.create_keyspace(name, KeyspaceSettings::strong(3, Durability::Os)).unwrap();
+        let ids = ["a", "b", "c", "d", "together"].map(create);
+        table.homes.now.insert(ids[4], SectorId(2));
+        table.deal_leaders(&before);
+        let routes = Routes::default();
+        assert!(!table.leaders.is_empty());
+        for shard in ids.into_iter().flat_map(|id| table.sector_ids().map(move |sector| (id, sector))) {
+            assert!(routes.leaders(&table, shard, 3).eq(table.leaders_of(shard)), "{shard:?}");
         }
     }
 }

@@ -73,6 +73,7 @@ impl Ages {
         if old.level != new.level
             || old.resize != new.resize
             || old.homes != new.homes
+            || old.leaders != new.leaders
             || old.managers != new.managers
             || old.machines != new.machines
             || old.states != new.states

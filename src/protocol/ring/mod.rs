@@ -4,6 +4,7 @@ pub mod change;
 mod changes;
 mod hash;
 mod keyspaces;
+mod leaders;
 mod level;
 mod managers;
 mod placement;
@@ -19,6 +20,8 @@ pub use keyspaces::{
     Edit, KeyspaceError, KeyspaceLimits, KeyspaceState, LimitsChoice, Loss, LostCopies, SEAL_LIFTED,
     SectorSet, SettingsChoice, WhenFull,
 };
+pub(crate) use leaders::Choice;
+pub use leaders::Leaders;
 pub use level::Level;
 pub use managers::Managers;
 pub use placement::{Homes, Placement};

@@ -5,12 +5,13 @@
 //! each: | format u16 | level u16 | the inner bytes | fields | CRC-32C |
 //! ```
 //! A table at level 9 has none of them, and so must have the defaults in these fields. The states and homes of
-//! keyspaces and the members' machines belong to level 11, and their wrapper is left out while there are none. A client
-//! gets only the wrappers that it can read.
+//! keyspaces, the members' machines and the leaders belong to level 11, and their wrapper is left out while there are
+//! none. A client gets only the wrappers that it can read.
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Ascending, Field, List, Max};
 use super::layout::structs;
+use super::leaders;
 use super::resize;
 use super::revisions::summed;
 use super::table::checked;
@@ -46,8 +47,8 @@ pub(super) const SHARED: Wrapper = Wrapper {
 /// The outer layer of the table with the fields that only servers get.
 pub(super) const SERVERS: Wrapper =
     Wrapper { format: 259, level_max: Level::NEWEST, write: write_servers, read: read_servers, ..SHARED };
-/// The outer layer of the table with the keyspaces' states, recorded data losses and homes, and the members' machines.
-/// Clients get it too.
+/// The outer layer of the table with the keyspaces' states, recorded data losses and homes, the members' machines, and
+/// the leaders. Clients get it too.
 pub(super) const STATES: Wrapper =
     Wrapper { format: 260, is_needed: has_states, write: write_states, read: read_states, ..SHARED };
 
@@ -68,24 +69,29 @@ structs! {
     KeyspaceState { origin, sealed_in, is_sealed }
 }
 
-/// The encoding of the members' machines. It is left out if there are none, and no homes follow.
+/// The encoding of the members' machines. It is left out if there are none, and nothing follows.
 type Machines = Ascending<MEMBERS_MAX, Max<ADDR_BYTES_MAX>>;
 
 fn has_states(table: &Table) -> bool {
     !(table.states.is_empty()
         && table.losses.is_empty()
         && table.machines.is_empty()
-        && table.homes.is_empty())
+        && table.homes.is_empty()
+        && table.leaders.is_empty())
 }
 
 fn write_states(table: &Table, out: &mut Writer) {
     Field::<Ascending<KEYSPACES_MAX>>::write(&table.states, out);
     Field::<Ascending<KEYSPACES_MAX>>::write(&table.losses, out);
-    if !(table.machines.is_empty() && table.homes.is_empty()) {
+    let has_homes = !(table.homes.is_empty() && table.leaders.is_empty());
+    if has_homes || !table.machines.is_empty() {
         Field::<Machines>::write(&table.machines, out);
     }
-    if !table.homes.is_empty() {
+    if has_homes {
         table.homes.write(out);
+    }
+    if !table.leaders.is_empty() {
+        leaders::write(&table.leaders, out);
     }
 }
 
@@ -101,9 +107,13 @@ fn read_states(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError
     }
     if reader.left() > 0 {
         table.homes = Homes::read(reader, "homes")?;
-        if !are_homes_valid(table) {
+        let is_needless = table.homes.is_empty() && reader.left() == 0;
+        if is_needless || !are_homes_valid(table) {
             return Err(DecodeError::Invalid("homes"));
         }
+    }
+    if reader.left() > 0 {
+        table.leaders = leaders::read(reader)?;
     }
     let is_valid = table.level >= Level::ELEVEN && has_states(table);
     if is_valid { Ok(()) } else { Err(DecodeError::Invalid("states")) }
@@ -113,8 +123,7 @@ fn read_states(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError
 /// `homes.now` need not be in `keyspaces`: it may be deleted but still draining, and such keyspaces are decoded later.
 fn are_homes_valid(Table { homes, sectors, keyspaces, resize, .. }: &Table) -> bool {
     let is_steady = |id| keyspaces.contains_key(id) && !resize.next.contains_key(id);
-    !homes.is_empty()
-        && homes.now.keys().chain(homes.next.keys()).all(|id| id.is_strong())
+    homes.now.keys().chain(homes.next.keys()).all(|id| id.is_strong())
         && homes.now.values().chain(homes.next.values().flatten()).all(|it| usize::from(it.0) < sectors.len())
         && homes.next.iter().all(|(id, next)| is_steady(id) && next.is_some() != homes.now.contains_key(id))
 }

@@ -31,6 +31,7 @@ pub mod group;
 pub mod hello;
 mod keyspace_limits;
 pub mod layout;
+mod leaders;
 mod level;
 #[allow(missing_docs)]
 pub mod local;

@@ -150,6 +150,7 @@ fn decode_plain(bytes: Bytes) -> Result<Table, DecodeError> {
         losses: BTreeMap::new(),
         resize: Default::default(),
         homes: Default::default(),
+        leaders: Default::default(),
         sectors,
         staged,
         holders: Default::default(),

@@ -244,7 +244,7 @@ impl Stage {
     pub(super) fn owners(&self, key: &str) -> Vec<usize> {
         let Some(table) = self.world.nodes().find_map(|(_, node)| node.table()) else { return Vec::new() };
         let keyspace = table.keyspace(KEYSPACE).map(|(id, _)| id).unwrap_or_default();
-        let leaders = table.home_sector((keyspace, table.sector_of(key.as_bytes()))).leaders(keyspace, 3);
+        let leaders = table.leaders_of((keyspace, table.sector_of(key.as_bytes())));
         let procs = leaders.map(|node| self.world.proc_of(node));
         procs.filter_map(|proc| self.nodes.iter().position(|&node| Some(node) == proc)).collect()
     }

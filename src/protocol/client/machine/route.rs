@@ -160,12 +160,12 @@ impl Route {
         let table = self.table.as_ref()?;
         let keyspace = table.keyspace(&terms.keyspace);
         let n = usize::from(keyspace.map_or(table.n, |(_, keyspace)| keyspace.settings.n));
-        let sector =
-            table.home_sector((keyspace.map(|(id, _)| id).unwrap_or_default(), table.sector_of(&terms.key)));
+        let shard = (keyspace.map(|(id, _)| id).unwrap_or_default(), table.sector_of(&terms.key));
         // Strong requests go to the leader first. Reads with R = 1 need no leader, and would only add to its load.
         let led = keyspace.filter(|(id, _)| id.is_strong() && terms.quorum != 1);
-        let mut leaders = led.map(|(id, _)| sector.leaders(id, n));
-        let owners: Vec<_> = sector
+        let mut leaders = led.map(|_| table.leaders_of(shard));
+        let owners: Vec<_> = table
+            .home_sector(shard)
             .holders(n)
             .map(|holder| leaders.as_mut().and_then(Iterator::next).unwrap_or(holder))
             .filter_map(|node| self.owners.get(&node).copied())

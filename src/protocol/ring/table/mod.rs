@@ -12,7 +12,7 @@ pub use hosts::Host;
 pub use staged::Change;
 
 use super::hash::sector_of;
-use super::{Homes, KeyspaceLimits, KeyspaceState, Level, Loss, Managers, Resize};
+use super::{Homes, KeyspaceLimits, KeyspaceState, Leaders, Level, Loss, Managers, Resize};
 use crate::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PROFILE_KEY_BYTES_MAX, PROFILE_VALUE_BYTES_MAX, REPLICAS_MAX,
     VALUE_BYTES_MAX,
@@ -215,6 +215,8 @@ pub struct Table {
     pub resize: Resize,
     /// The keyspaces that are together on one set of owners, and the changes of placements.
     pub homes: Homes,
+    /// Who leads the groups of the strong keyspaces that are spread.
+    pub leaders: Leaders,
     /// The owners of each sector. The number of sectors is a power of two.
     pub sectors: Vec<Sector>,
     /// Changes that an operator has staged, in order.
@@ -258,9 +260,9 @@ impl Sector {
         self.slots.iter().take(n).map(Slot::holder)
     }
 
-    /// The nodes with a complete copy, in the order in which they are preferred as the leader in a strong keyspace. All
-    /// sectors with the same such nodes have the same order, and so the same leader, which lets it write their keys in
-    /// one proposal. The order is rotated by keyspace, to spread the leaders.
+    /// The nodes with a complete copy, in the plain order of leaders, which holds unless the table has
+    /// [dealt another](Table::leaders_of). All sectors with the same such nodes have the same order, and so the same
+    /// leader, which lets it write their keys in one proposal. The order is rotated by keyspace, to spread the leaders.
     #[inline]
     #[doc(hidden)]
     pub fn leaders(&self, keyspace: KeyspaceId, n: usize) -> impl Iterator<Item = NodeId> + use<> {
@@ -405,6 +407,7 @@ impl Table {
             losses: BTreeMap::new(),
             resize: Resize::default(),
             homes: Homes::default(),
+            leaders: Leaders::default(),
             sectors: vec![Sector::default(); count],
             staged: Vec::new(),
             holders: Holders::default(),
