@@ -598,6 +598,8 @@ mutants! {
     /// Blocked Redis clients are woken only by multi-key write sets, and not by a change of one key, such as a
     /// transaction's unlock.
     WakeOnlyByFrames,
+    /// A consumer of a stream that has stopped waiting keeps its turn, so that the next entry wakes no other.
+    KeepConsumersTurn,
     /// Of a batch of Redis commands, a key remembers only each pipeline's first command for answering a retry.
     ShortReceipt,
     /// Replies that are too long to be stored with their key are not kept for a retry at all.
@@ -607,6 +609,8 @@ mutants! {
     /// A Redis connection's commands for the next group of shards are sent before those for the previous group are
     /// answered.
     OverlapRuns,
+    /// A pipeline's reads go to several groups of shards at once, and their versions are not checked afterwards.
+    SkipReadCheck,
     /// A node delivers pub/sub messages although an earlier batch from the same sender was lost.
     SkipLostPost,
     /// A node delivers the pub/sub messages of a retransmitted batch a second time.

@@ -20,6 +20,7 @@ pub mod pubsub;
 mod refusals;
 mod scripts;
 mod sentinel;
+mod spread;
 mod steps;
 mod stock;
 mod store;

@@ -6,7 +6,8 @@
 //! - Clients move a fixed set of tokens between lists. Each token is always in exactly one list, even after a MULTI
 //!   that pops a token and then exceeds a size limit.
 //! - A pipeline takes effect in order. Its reads see its earlier writes and no later ones. If a crash or a single error
-//!   leaves the outcome of several writes unknown, a prefix of them is applied.
+//!   leaves the outcome of several writes unknown, a prefix of them is applied. Its reads see the
+//!   pipeline of another client in order.
 //! - KEYS lists every key that was set, and none that was deleted or flushed. A flush never drops a key that was set
 //!   after the flush's reply, even if that reply was an error.
 //! - EXEC fails if a watched key was set, even if the key has been deleted again.
@@ -14,6 +15,7 @@
 
 use super::RedisReport;
 use super::bitmaps::Bitmaps;
+use super::glances::Glances;
 use super::streams::Streams;
 use super::workload::{LISTS, Op, TOKENS};
 use crate::Outcomes;
@@ -43,6 +45,7 @@ pub(super) struct Checks {
     /// with an error that the client never read. The commands behind a failed one still run, so the writes that are
     /// applied need not be a prefix of the pipeline.
     pub(super) may_have_gaps: BTreeSet<(usize, Span)>,
+    glances: Glances,
     /// The keys that exist or may exist, by client and key.
     keys: BTreeMap<(usize, u64), Key>,
     /// The watched keys, and whether each has been set since.
@@ -95,6 +98,10 @@ impl Checks {
                 true
             }
             (&Op::Peek(link), Told::Reply(reply)) => self.may_be(link, numbers(reply) == [link]),
+            (&Op::Glance { glance, link }, Told::Reply(reply)) => {
+                self.glances.note(glance, link, *reply != Reply::Nil);
+                *reply == Reply::Nil || numbers(reply) == [link]
+            }
             (Op::Links(_), Told::Reply(reply)) => {
                 self.check_links(&numbers(reply).into_iter().collect());
                 true
@@ -151,6 +158,8 @@ impl Checks {
             }
         }
         self.report.broken.extend(self.bitmaps.faults());
+        let is_set = |link: u64| matches!(self.links.get(&link), Some((_, _, Told::Reply(_))));
+        self.report.broken.extend(self.glances.faults(is_set));
         self.report
     }
 
@@ -217,7 +226,7 @@ fn is_of_its_kind(op: &Op, reply: &Reply) -> bool {
         Op::Push { list: Some(_), .. } => matches!(reply, Reply::Integer(1..)),
         Op::Touch(_) => matches!(reply, Reply::Integer(0 | 1)),
         Op::Delete(keys) => matches!(reply, Reply::Integer(count) if (0..=keys.len() as i64).contains(count)),
-        Op::Move { .. } | Op::Peek(_) => matches!(reply, Reply::Bulk(_) | Reply::Nil),
+        Op::Move { .. } | Op::Peek(_) | Op::Glance { .. } => matches!(reply, Reply::Bulk(_) | Reply::Nil),
         Op::Exec(_) => *reply == Reply::NilArray || *reply == Reply::Array(Vec::new()),
         Op::Push { list: None, .. } | Op::Read { .. } | Op::Deal | Op::Count | Op::Links(_) | Op::Keys(_) => {
             matches!(reply, Reply::Array(_)) && is_intact(reply)

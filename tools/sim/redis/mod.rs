@@ -5,13 +5,14 @@
 //! ```
 //! The databases sync, and no fault destroys a copy, so every guarantee must hold in every run. `workload` draws the
 //! commands, `scripts` turns some into Lua, `client` sends them, `checks` checks their replies, and `pages` checks what
-//! is stored. `streams` and `bitmaps` have both the commands and the checks for those. `flushes` and `prefixes` are
-//! further scenarios with the same clients and checks.
+//! is stored. `streams` and `bitmaps` have both the commands and the checks for those, and `glances` for the order of
+//! reads. `flushes` and `prefixes` are further scenarios with the same clients and checks.
 
 mod bitmaps;
 mod checks;
 mod client;
 mod flushes;
+mod glances;
 mod pages;
 mod prefixes;
 mod scripts;
@@ -39,6 +40,8 @@ use streams::{STREAMS, StreamOp};
 use workload::{Op, Workload};
 
 const CLIENTS: usize = 4;
+/// How many races of reads and writes follow the healing.
+const CALM_RACES: usize = 8;
 /// Time limit for the cluster to form, and to heal.
 const SETTLE_US: u64 = 60_000_000;
 /// No refused command can have failed with an error within this many microseconds of being sent, because the Redis port
@@ -101,6 +104,12 @@ fn play(seed: u64, ops: usize, planted: Planted, keeps_journal: bool) -> (RedisR
         run.step(true);
     }
     run.heal(nodes);
+    for _ in 0..CALM_RACES {
+        run.race(0);
+        while run.is_busy() {
+            run.step(false);
+        }
+    }
     run.workload.last_looks(CLIENTS).into_iter().for_each(|(client, op)| run.demand(client, op));
     (0..STREAMS).for_each(|stream| run.demand(0, Op::Stream(StreamOp::Audit(stream))));
     // Overwrite a large set in an otherwise idle shard. That leaves pages without a collection, which must be cleaned
@@ -237,10 +246,13 @@ impl Run {
 
     /// Sends a client's next pipeline if it is time.
     fn drive(&mut self, at: usize) {
-        let client = &mut self.clients[at];
-        if client.sent.is_some() || self.world.now_us < client.next_us {
+        if self.clients[at].sent.is_some() || self.world.now_us < self.clients[at].next_us {
             return;
         }
+        if self.clients[at].planned.is_empty() && self.left > 0 && self.rng.once_in(16) {
+            self.race(at);
+        }
+        let client = &mut self.clients[at];
         if client.planned.is_empty() && self.left > 0 {
             client.planned = self.workload.draw(at);
             self.left = self.left.saturating_sub(client.planned.iter().map(Vec::len).sum());

@@ -51,6 +51,11 @@ pub(super) enum Op {
     Link(u64),
     /// Reads a key within the pipeline that sets it, before or after it is set.
     Peek(u64),
+    /// Reads a key that another client is setting, in the pipeline with the number `glance`.
+    Glance {
+        glance: u64,
+        link: u64,
+    },
     /// Asks whether a list of tokens exists, and so runs into its lock if a transaction holds one.
     Touch(u64),
     /// Reads all the keys that `Link` has set.
@@ -188,7 +193,17 @@ impl Workload {
         Op::Churn(lines)
     }
 
-    fn fresh(&mut self) -> u64 {
+    /// Draws the numbers of new keys for `Link` that have no hash tag.
+    pub(super) fn untagged_links(&mut self, count: u64) -> Vec<u64> {
+        while (1..=count).any(|ahead| pile_of(self.last + ahead).is_some()) {
+            self.last += 1;
+        }
+        let links: Vec<u64> = (0..count).map(|_| self.fresh()).collect();
+        self.links.extend(&links);
+        links
+    }
+
+    pub(super) fn fresh(&mut self) -> u64 {
         self.last += 1;
         self.last
     }
@@ -255,7 +270,7 @@ impl Op {
             Op::Bitmap(op) => return op.lines(),
             Op::Count => return (0..PILES).map(|pile| format!("LRANGE pile{pile} 0 -1")).collect(),
             Op::Link(link) => format!("SET {} {link}", key_of(*link)),
-            Op::Peek(link) => format!("GET {}", key_of(*link)),
+            Op::Peek(link) | Op::Glance { link, .. } => format!("GET {}", key_of(*link)),
             Op::Touch(pile) => format!("EXISTS pile{pile}"),
             Op::Links(links) => {
                 links.iter().fold("MGET".to_owned(), |line, link| line + " " + &key_of(*link))

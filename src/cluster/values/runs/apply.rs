@@ -9,6 +9,7 @@ use super::decode::{Batch, Mention, Multi, Step, What};
 use super::others::{Joined, Lent, Others, Outside};
 use super::pop::Pop;
 use super::progress::Collector;
+use super::scatter::versions;
 use crate::batch::replies::{LOST, TOO_LARGE, encode, encode_array, encode_bulk};
 use crate::batch::{Held, Replies, Reprieve, Setting};
 use crate::call::Call;
@@ -216,6 +217,7 @@ impl<'a> State<'a> {
             Verb::Incr => self.add(first.place, 1),
             Verb::IncrBy => integer(&bytes[first.value.clone()]).and_then(|by| self.add(first.place, by)),
             Verb::Del => Ok(Reply::count(mentions.iter().filter(|it| self.delete(it.place)).count())),
+            Verb::Versions => Ok(versions(mentions.iter().flat_map(|it| &self.held[it.place]))),
             Verb::Call | Verb::Multi | Verb::Guard | Verb::Text | Verb::Pop => return Err(Stop::Barred),
         };
         let (Ok(reply) | Err(reply)) = reply;

@@ -21,27 +21,29 @@ const HEAD_BYTES: usize = 12;
 /// Commands on keys that must take effect in their order.
 #[derive(Clone, Debug, Default)]
 pub struct Commands {
-    bytes: Vec<u8>,
+    pub(super) bytes: Vec<u8>,
     /// The hash slot of each key that the commands name.
-    slots: Vec<u16>,
-    entries: Vec<Entry>,
+    pub(super) slots: Vec<u16>,
+    pub(super) entries: Vec<Entry>,
     /// The text of each script, with the position of its entry. A batch normally names a script by its digest alone.
     texts: Vec<(usize, Bytes)>,
     /// The entries before this one are done.
-    first: usize,
+    pub(super) first: usize,
+    /// The entries before this one must not be [scattered](super::Scatter) again.
+    pub(super) in_order_until: usize,
 }
 
 /// One command, or one MULTI.
 #[derive(Clone, Copy, Debug)]
-struct Entry {
-    name: &'static str,
+pub(super) struct Entry {
+    pub(super) name: &'static str,
     /// Where the entry ends in the `bytes` and in the `slots` of its [`Commands`].
-    end: (usize, usize),
+    pub(super) end: (usize, usize),
     /// The length of the entry's longest key; `usize::MAX` if the entry may not be in any batch.
-    key_bytes: usize,
-    writes: bool,
-    grows: bool,
-    needs_time: bool,
+    pub(super) key_bytes: usize,
+    pub(super) writes: bool,
+    pub(super) grows: bool,
+    pub(super) needs_time: bool,
 }
 
 /// The conditions that decide whether a command can be sent in a batch with others.
@@ -193,7 +195,7 @@ impl Commands {
         self.slots.clear();
         self.entries.clear();
         self.texts.clear();
-        self.first = 0;
+        (self.first, self.in_order_until) = (0, 0);
     }
 
     /// The number of commands that are not done.
@@ -251,7 +253,7 @@ impl Commands {
             };
         };
         let name = match verb {
-            Verb::Multi | Verb::Guard | Verb::Text | Verb::Pop => return None,
+            Verb::Multi | Verb::Guard | Verb::Text | Verb::Pop | Verb::Versions => return None,
             Verb::Call => None,
             quick => Some(Some(Bytes::from_static(quick.name().as_bytes()))),
         };
@@ -322,13 +324,13 @@ impl Commands {
     }
 
     #[inline]
-    fn put_head(&mut self, verb: Verb, count: usize) {
+    pub(super) fn put_head(&mut self, verb: Verb, count: usize) {
         self.bytes.push(verb as u8);
         self.bytes.extend_from_slice(&length(count));
     }
 
     #[inline]
-    fn put_word(&mut self, word: &[u8]) {
+    pub(super) fn put_word(&mut self, word: &[u8]) {
         self.bytes.extend_from_slice(&length(word.len()));
         self.bytes.extend_from_slice(word);
     }

@@ -16,6 +16,7 @@
 //! | `others` | the keys that its scripts use without naming them |
 //! | `pop` | what a blocking pop leaves to the clients that wait |
 //! | `progress` | its replies, and how far each run has come |
+//! | `scatter` | a pipeline's reads that go to several groups at once, and the check of their versions |
 
 mod apply;
 mod commands;
@@ -23,6 +24,7 @@ mod decode;
 mod others;
 mod pop;
 mod progress;
+mod scatter;
 #[cfg(test)]
 mod tests;
 
@@ -31,6 +33,7 @@ pub use commands::{Commands, Draft, Run, Terms};
 pub use decode::{Batch, BatchKey, KeyAccess};
 pub use others::Outside;
 pub use progress::{Progress, decode_progress};
+pub use scatter::Scatter;
 
 use gtstore_protocol::limits::KEY_BYTES_MAX;
 use gtstore_protocol::ring::{HASH_SLOTS, tag_for_slot};
@@ -61,12 +64,14 @@ enum Verb {
     Text,
     /// The id of a blocked client. Its blocking pop follows as a `Call`.
     Pop,
+    /// A quick command that answers the versions of its keys. It needs level 11.
+    Versions,
 }
 
 impl Verb {
     fn of(number: u8) -> Option<Self> {
-        use Verb::{Call, Del, Get, Guard, Incr, IncrBy, MGet, MSet, Multi, Pop, Set, Text};
-        [Get, Set, Incr, IncrBy, MGet, MSet, Del, Call, Multi, Guard, Text, Pop]
+        use Verb::{Call, Del, Get, Guard, Incr, IncrBy, MGet, MSet, Multi, Pop, Set, Text, Versions};
+        [Get, Set, Incr, IncrBy, MGet, MSet, Del, Call, Multi, Guard, Text, Pop, Versions]
             .get(usize::from(number))
             .copied()
     }
@@ -96,7 +101,7 @@ impl Verb {
         match self {
             Verb::Get | Verb::Incr => words == 1,
             Verb::Set | Verb::IncrBy => words == 2,
-            Verb::MGet | Verb::Del => words > 0,
+            Verb::MGet | Verb::Del | Verb::Versions => words > 0,
             Verb::MSet => words > 0 && words.is_multiple_of(2),
             Verb::Call | Verb::Multi | Verb::Guard | Verb::Text | Verb::Pop => false,
         }
@@ -110,7 +115,7 @@ impl Verb {
     /// What this command does with its keys. It is meant only for the common commands that have a compact encoding.
     fn access(self) -> KeyAccess {
         match self {
-            Verb::Get | Verb::MGet | Verb::Guard | Verb::Text => KeyAccess::Read,
+            Verb::Get | Verb::MGet | Verb::Guard | Verb::Text | Verb::Versions => KeyAccess::Read,
             Verb::Set | Verb::MSet => KeyAccess::Overwrite,
             Verb::Incr | Verb::IncrBy | Verb::Del | Verb::Call | Verb::Multi | Verb::Pop => KeyAccess::Write,
         }
@@ -126,7 +131,7 @@ impl Verb {
             Verb::MGet => "mget",
             Verb::MSet => "mset",
             Verb::Del => "del",
-            Verb::Call | Verb::Multi | Verb::Guard | Verb::Text | Verb::Pop => "exec",
+            Verb::Call | Verb::Multi | Verb::Guard | Verb::Text | Verb::Pop | Verb::Versions => "exec",
         }
     }
 }

@@ -15,6 +15,7 @@ use super::errors::{REPLY_LOST, UNEXPECTED, refusal};
 use super::flights::{Flights, Owner};
 use super::invariants::ensure;
 use super::io::{Database, JobId, Local, Replies, id_of};
+use super::scatters::{PartId, Scatters, Split};
 use crate::limits::REDIS_BATCH_WAIT_MS;
 use bytes::Bytes;
 use gtstore_protocol::limits::FRAME_BYTES_FREE;
@@ -82,6 +83,8 @@ pub(super) enum ReplyTo {
     Task(usize),
     /// A task that has no other way to execute its commands. If they exceed a limit, it gets that error as the reply.
     LastRun(usize),
+    /// A job whose reads go to several groups at once.
+    Part(PartId),
     /// Nobody awaits the replies. This occurs only with a deliberate bug that the simulator switches on.
     Nobody,
 }
@@ -99,6 +102,7 @@ pub(super) struct Batches {
     returned: Vec<Vec<Submission>>,
     /// The commands that have been answered or cannot be batched, for the runner to take.
     pub(super) ended: Vec<EndedRun>,
+    pub(super) scatters: Scatters,
 }
 
 #[derive(Debug, Default)]
@@ -125,6 +129,9 @@ impl Batches {
 
     /// Puts the submissions into batches, and sends the batches that are due.
     pub(super) fn advance(&mut self, cx: &mut SendContext<'_>) {
+        if self.scatters.is_due() {
+            self.scatters.advance(cx.local, &mut self.arrived, &mut self.ended);
+        }
         for submissions in std::mem::take(&mut self.returned) {
             self.send_if(|_| true, cx);
             submissions.into_iter().for_each(|submission| self.add(submission, cx));
@@ -201,6 +208,7 @@ impl Batches {
 
     pub(super) fn is_due(&self) -> bool {
         !(self.arrived.is_empty() && self.returned.is_empty() && self.ended.is_empty())
+            || self.scatters.is_due()
             || self.routes.values().any(|queue| queue.in_flight == 0)
     }
 
@@ -211,7 +219,8 @@ impl Batches {
     /// Every submission that is held here, in whichever state.
     pub(super) fn submissions(&self) -> impl Iterator<Item = &Submission> {
         let batched = self.batched_runs().map(|run| &run.submission);
-        let waiting = self.arrived.iter().chain(self.returned.iter().flatten());
+        let waiting =
+            self.arrived.iter().chain(self.returned.iter().flatten()).chain(self.scatters.submissions());
         batched.chain(waiting).chain(self.ended.iter().map(|ended| &ended.submission))
     }
 
@@ -246,7 +255,7 @@ impl Batches {
             let commands = submission.commands.len();
             ensure!((1..=commands).contains(count), "a run has {count} of {commands} commands");
         }
-        Ok(())
+        self.scatters.check_invariants(self.submissions())
     }
 
     fn batched_runs(&self) -> impl Iterator<Item = &BatchedRun> {
@@ -257,6 +266,12 @@ impl Batches {
     fn add(&mut self, submission: Submission, cx: &mut SendContext<'_>) {
         let first = first_run(&submission.database, &submission.commands, cx.local, cx.local.time.is_some());
         let Some(RoutedRun { route, run }) = first else { return self.end(submission, None) };
+        if run.count < submission.commands.len()
+            && !run.writes
+            && let Some(split) = Split::of(&submission, route.keyspace, cx.local)
+        {
+            return self.scatters.begin(submission, split).into_iter().for_each(|part| self.add(part, cx));
+        }
         if cx.local.node.is_planted(Mutant::OverlapRuns) && run.count < submission.commands.len() {
             let (database, mut commands) = (submission.database.clone(), submission.commands.clone());
             (0..run.count).for_each(|_| _ = commands.pop());

@@ -52,7 +52,7 @@ impl Runner {
     fn check_awaited_answers(&self) -> Result<(), String> {
         let of_runs = self.batches.submissions().filter_map(|submission| match submission.reply_to {
             ReplyTo::Task(id) | ReplyTo::LastRun(id) => Some(Owner::Task { id, place: 0 }),
-            ReplyTo::Job(_) | ReplyTo::Nobody => None,
+            ReplyTo::Job(_) | ReplyTo::Part(_) | ReplyTo::Nobody => None,
         });
         let mut awaited = vec![0; self.tasks.capacity()];
         for owner in self.flights.owners().chain(of_runs) {

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `io` | jobs and their results |
 //! | `batches` | the runs that wait for a batch, and those in flight |
+//! | `scatters` | a pipeline's reads that go to several groups at once |
 //! | `ask`, `flights` | requests to the node; those in flight or paused |
 //! | `task`, `queues` | what all tasks use: their interface, and the queue at each key |
 //! | `work` | commands that must take effect together |
@@ -48,6 +49,7 @@ mod plain;
 mod pop;
 mod queues;
 mod rerun;
+mod scatters;
 mod scripts;
 mod shift;
 mod snapshot;
@@ -301,6 +303,7 @@ impl Runner {
                 (ReplyTo::Task(id) | ReplyTo::LastRun(id), replies) => {
                     self.collect(id, 0, Ok(Answer::Run(replies.and_then(|mut replies| replies.next()))));
                 }
+                (ReplyTo::Part(part), replies) => self.batches.scatters.collect(part, replies),
                 (ReplyTo::Nobody, _) => {}
             }
         }
