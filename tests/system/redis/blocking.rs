@@ -2,6 +2,7 @@
 
 use super::client::{Client, Value};
 use super::pubsub::next;
+use super::store::exec;
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
 
@@ -100,4 +101,41 @@ fn a_wait_ends_by_unblock_or_with_its_client_and_not_by_another_type() {
     assert_eq!(brief.receive().unwrap(), Value::NilArray);
     assert_eq!([other.ask("DEL jobs"), other.ask("RPUSH jobs a")], ["1", "1"]);
     assert_eq!(next(&mut client), r#"["jobs", "a"]"#);
+}
+
+#[test]
+fn each_entry_reaches_one_consumer_of_each_group_whoever_else_has_waited() {
+    for mut cluster in [Cluster::new(3, 3), Cluster::at_old_level(3, 3)] {
+        let mut producer = Client::of(&mut cluster.nodes[0]);
+        for line in ["XGROUP CREATE s g $ MKSTREAM", "XGROUP CREATE s h $", "XGROUP CREATE t g $ MKSTREAM"] {
+            assert_eq!(producer.ask(line), "OK");
+        }
+        let read = |group, name| format!("XREADGROUP GROUP {group} c{name} COUNT 1 BLOCK 0 STREAMS s >");
+        let (gone, _) = block(&mut cluster, 1, &read("g", 7));
+        let (_killed, id) = block(&mut cluster, 0, &read("g", 8));
+        let (mut both, _) = block(&mut cluster, 2, "XREADGROUP GROUP g c9 COUNT 1 BLOCK 0 STREAMS s t > >");
+        let mut consumers = Vec::from_iter((0..3).map(|at| block(&mut cluster, at, &read("g", at)).0));
+        let (mut other_group, _) = block(&mut cluster, 1, &read("h", 0));
+        drop(gone);
+        assert_eq!(producer.ask(&format!("CLIENT KILL ID {id}")), "1");
+        producer.ask("XADD t 1-0 f v");
+        assert_eq!(next(&mut both), r#"[["t", [["1-0", ["f", "v"]]]]]"#);
+
+        let entry = |id| format!(r#"[["s", [["{id}-0", ["f", "v"]]]]]"#);
+        exec(&mut producer, &["XADD s 1-0 f v", "XADD s 2-0 f v", "XADD s 3-0 f v"]);
+        let mut replies = Vec::from_iter(consumers.iter_mut().map(next));
+        replies.sort();
+        assert_eq!(replies, [1, 2, 3].map(entry));
+        assert_eq!(next(&mut other_group), entry(1));
+
+        let (mut consumer, _) = block(&mut cluster, 1, &read("g", 0));
+        assert_eq!(producer.ask("XGROUP SETID s g 2-0"), "OK");
+        assert_eq!(next(&mut consumer), entry(3));
+
+        // A reader that goes on waiting is ahead of the consumers.
+        let _reader = block(&mut cluster, 2, "XREAD BLOCK 0 STREAMS s $");
+        let mut consumers = Vec::from_iter((0..3).map(|at| block(&mut cluster, at, &read("g", at)).0));
+        assert_eq!(producer.ask("DEL s"), "1");
+        consumers.iter_mut().for_each(|consumer| assert!(next(consumer).starts_with("-NOGROUP")));
+    }
 }

@@ -12,7 +12,8 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         waited_us,
     };
     let notes = [(Awaited::Element, Some(4)), (Awaited::Member, None), (Awaited::Change, Some(0))];
-    vec![("", PeerRequest::Wait(notes.map(note).into()))]
+    let consumer = note((Awaited::Entries { group: "group".into(), count: 6 }, Some(4)));
+    vec![("", PeerRequest::Wait(notes.map(note).into())), ("consumer", PeerRequest::Wait(vec![consumer]))]
 }
 
 pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {

@@ -2,7 +2,7 @@
 //!
 //! - Without faults, each way of filling a key serves its waiters soon and in the order of their arrival. A later pop
 //!   gets nothing before them, and neither does a client that has left.
-//! - An entry of a stream reaches all its blocked readers just as soon.
+//! - An entry of a stream reaches all its blocked readers just as soon, and one consumer of each group.
 //! - A stalled node holds up the waiters of other nodes only for a moment.
 //! - Under faults no element is delivered twice, or lost for a client that stays connected. Afterwards no client still
 //!   waits while its list has an element.
@@ -40,6 +40,7 @@ pub fn run_waiters(seed: u64, planted: Planted) -> Result<(), String> {
     run.idle(GAP_MS)?;
     (0..6).try_for_each(|_| run.serve_in_order())?;
     run.read_stream()?;
+    run.consume()?;
     run.stall()?;
     run.storm()?;
     run.serve_in_order()?;
@@ -186,6 +187,41 @@ impl Run {
         insist(heard.iter().all(|heard| taken(heard) == [0]), || {
             format!("the readers of a stream have {heard:?}")
         })
+    }
+
+    /// Adds entries in bursts, for consumers that take one each and of which one leaves.
+    fn consume(&mut self) -> Result<(), String> {
+        let (key, other) = (self.fresh_key(), self.fresh_key());
+        self.send(&format!("XGROUP CREATE {key} g $ MKSTREAM;XGROUP CREATE {other} g $ MKSTREAM"));
+        self.idle(5 * GAP_MS)?;
+        let mut consumers = Vec::new();
+        for name in 0..=2 * WAITERS {
+            let streams =
+                if self.stage.rng.once_in(3) { format!("{other} {key} > >") } else { format!("{key} >") };
+            consumers
+                .push(self.send(&format!("XREADGROUP GROUP g c{name} COUNT 1 BLOCK 0 STREAMS {streams}")));
+            self.idle(5 * GAP_MS)?;
+        }
+        let gone = consumers.remove(self.stage.rng.index(WAITERS));
+        self.stage.world.disconnect(gone);
+        self.idle(GAP_MS)?;
+        let mut added = 0;
+        while added < consumers.len() {
+            let end = consumers.len().min(added + 1 + self.stage.rng.index(3));
+            let adds = Vec::from_iter((added..end).map(|at| format!("XADD {key} * f e{at}")));
+            self.send(&adds.join(";"));
+            let (until_ms, mut got) = (self.stage.now_ms() + SERVED_MS, Vec::new());
+            while got.len() < end && self.stage.now_ms() < until_ms {
+                self.step(STEP_US)?;
+                got = consumers.iter().flat_map(|&conn| taken(&self.heard(conn))).collect();
+            }
+            got.sort_unstable();
+            insist(got.iter().copied().eq(0..end), || {
+                format!("of {end} entries, the consumers of a group have {got:?}")
+            })?;
+            added = end;
+        }
+        Ok(())
     }
 
     fn stall(&mut self) -> Result<(), String> {

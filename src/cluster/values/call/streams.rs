@@ -5,6 +5,7 @@ use crate::commands::streams::read::{ANCHOR, PROBE, Request};
 use crate::reply::Reply;
 use crate::table::Keys;
 use bytes::Bytes;
+use gtstore_protocol::wire::peer::{Awaited, WAIT_GROUP_BYTES_MAX};
 
 /// Most bytes of memory of the words before the keys. A read that is split by stream repeats them for each stream.
 const REPEATED_BYTES_MAX: usize = 1024;
@@ -39,6 +40,14 @@ impl Call {
         let request = self.stream_request()?;
         let (group, consumer) = request.reader?;
         self.as_xread(&request, [PROBE.into(), group.clone(), consumer.clone()])
+    }
+
+    /// For an XREADGROUP: what it waits for, more precisely than [`Call::awaited`] says.
+    #[must_use]
+    pub fn awaited_entries(&self) -> Option<Awaited> {
+        let request = self.stream_request()?;
+        let (group, _) = request.reader.filter(|(group, _)| group.len() <= WAIT_GROUP_BYTES_MAX)?;
+        Some(Awaited::Entries { group: group.clone(), count: request.count.try_into().unwrap_or(u32::MAX) })
     }
 
     /// An XREAD or an XREADGROUP as one command for each stream that it names, with that key. None if its options are

@@ -8,11 +8,11 @@ use gtstore_protocol::wire::peer::Awaited;
 
 /// The number of elements in a key's value; `None` if the value is not of the awaited kind, or is damaged.
 #[must_use]
-pub fn count_awaited(key: &Bytes, stored: Stored, awaited: Awaited) -> Option<usize> {
+pub fn count_awaited(key: &Bytes, stored: Stored, awaited: &Awaited) -> Option<usize> {
     let kind = match awaited {
         Awaited::Element => Kind::List,
         Awaited::Member => Kind::SortedSet,
-        Awaited::Change => return None,
+        Awaited::Change | Awaited::Entries { .. } => return None,
     };
     // The key's own value records the collection's length, so no page is read.
     let page_cache = PageCache::blank();

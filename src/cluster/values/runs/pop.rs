@@ -32,7 +32,7 @@ impl Batch {
 impl Pop {
     /// Whether the pop must leave a key alone, because the `ahead` earlier waiters need all its elements.
     pub(super) fn leaves(&self, key: &Bytes, stored: Option<&Stored>, ahead: usize) -> bool {
-        let count = stored.and_then(|stored| count_awaited(key, stored.clone(), self.call.awaited()));
+        let count = stored.and_then(|stored| count_awaited(key, stored.clone(), &self.call.awaited()));
         count.is_some_and(|count| count <= ahead)
     }
 }

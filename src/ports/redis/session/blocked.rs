@@ -22,6 +22,7 @@ use crate::limits::{
 use crate::redis::run::{Job, JobId, Waiter, stored_name};
 use gtstore_node::limits::WAITER_TURN_MS;
 use gtstore_protocol::limits::KEY_BYTES_MAX;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, Instant, KeyspaceId};
 use gtstore_protocol::wire::peer::{Awaited, WaitNote};
 use gtstore_values::call::Call;
@@ -48,6 +49,8 @@ pub(super) struct Blocked {
     until: Instant,
     /// The keyspace of the keys on which the command waits, once it has queued at their leaders.
     keyspace: Option<KeyspaceId>,
+    /// What the command has told those leaders that it waits for.
+    awaited: Awaited,
     /// The step that is in flight. Otherwise the next step, unless a wake comes first.
     step: Step,
     due: Instant,
@@ -72,6 +75,8 @@ enum Step {
     Look,
     /// A periodic read that checks for elements, in case a wakeup was lost.
     Poll,
+    /// A consumer's read after a wakeup. It sends no note before, so the consumer keeps its turn.
+    Check,
     /// A pop after a wakeup, or an XREADGROUP after a read has found entries.
     Pop,
     /// A pop without a wakeup, because a read has found that a key exists.
@@ -101,7 +106,7 @@ impl Blocked {
     fn notes(&self, waited_us: Option<u64>) -> impl Iterator<Item = WaitNote> {
         let keys = self.call.sources().take(REDIS_WAITED_KEYS_MAX).filter(|key| key.len() <= KEY_BYTES_MAX);
         keys.filter_map(move |key| {
-            let (keyspace, key, awaited) = (self.keyspace?, stored_name(key), self.call.awaited());
+            let (keyspace, key, awaited) = (self.keyspace?, stored_name(key), self.awaited.clone());
             Some(WaitNote { keyspace, key, awaited, waiter: self.id, waited_us })
         })
     }
@@ -134,6 +139,7 @@ pub(super) fn begin(cx: &mut Context<'_>, call: Call, timeout_ms: u64) {
         None => Step::Try,
     };
     cx.session.blocked = Some(Box::new(Blocked {
+        awaited: call.awaited(),
         call,
         id: waiters.last_id,
         since: now,
@@ -186,12 +192,17 @@ pub(super) fn resume(cx: &mut Context<'_>) -> Option<(&'static str, Reply)> {
         return None;
     }
     if blocked.is_woken && now < blocked.until {
-        match blocked.call.awaited() {
+        match blocked.awaited {
             Awaited::Element | Awaited::Member => blocked.plan(Step::Pop, now),
             // Check with a read first: most changes of a stream, such as acknowledgements, bring the reader no new
             // entry.
             Awaited::Change if blocked.step == Step::Poll => blocked.plan(Step::Look, now),
-            Awaited::Change => {}
+            // A leader whose copy is stale or on the disk may be wrong. A pop in vain would be a write, and so would
+            // wake the consumer again.
+            Awaited::Entries { .. } if matches!(blocked.step, Step::Poll | Step::Look) => {
+                blocked.plan(Step::Check, now);
+            }
+            Awaited::Change | Awaited::Entries { .. } => {}
         }
     }
     let is_over = now >= blocked.until && blocked.step == Step::Poll;
@@ -252,19 +263,28 @@ pub(super) fn land(cx: &mut Context<'_>, reply: Reply) -> Option<Reply> {
             blocked.has_found_nothing = true;
             blocked.sleep(now);
         }
-        Step::Look | Step::Poll if writes && matches!(reply, Reply::Keyed(_)) => blocked.plan(Step::Pop, now),
+        // The entries are probably on their way to the consumers that were woken for them. Look again before all that
+        // poll at this instant write.
+        Step::Poll if matches!((&blocked.awaited, &reply), (Awaited::Entries { .. }, Reply::Keyed(_))) => {
+            blocked.plan(Step::Look, now.after_ms(WAITER_TURN_MS));
+        }
+        Step::Look | Step::Poll | Step::Check if writes && matches!(reply, Reply::Keyed(_)) => {
+            blocked.plan(Step::Pop, now);
+        }
         // A key exists. Its leader wakes this client at once, unless an earlier waiter is due the element. If no wakeup
         // comes in time, pop anyway.
         Step::Look | Step::Poll if reply == Reply::OK => {
             blocked.has_slept = true;
             blocked.plan(Step::ForcedPop, now.after_ms(WAITER_TURN_MS));
         }
-        step @ (Step::Pop | Step::ForcedPop) if is_nothing || (is_retyped && step == Step::ForcedPop) => {
+        step @ (Step::Check | Step::Pop | Step::ForcedPop)
+            if is_nothing || (is_retyped && step == Step::ForcedPop) =>
+        {
             blocked.has_found_nothing = true;
             blocked.sleep(now);
             enter(cx);
         }
-        Step::Anchor | Step::Try | Step::Look | Step::Poll | Step::Pop | Step::ForcedPop => {
+        Step::Anchor | Step::Try | Step::Look | Step::Poll | Step::Check | Step::Pop | Step::ForcedPop => {
             return end(cx, reply).map(|(_, reply)| reply);
         }
     }
@@ -280,7 +300,7 @@ fn start(cx: &mut Context<'_>) {
     let command = (call.spec.name, call.args.len());
     let job = match blocked.step {
         Step::Anchor => Job::Look(database, call.anchor().unwrap_or(call)),
-        Step::Look | Step::Poll => Job::Look(database, call),
+        Step::Look | Step::Poll | Step::Check => Job::Look(database, call),
         step @ (Step::Try | Step::Pop | Step::ForcedPop) => {
             Job::Pop(database, call, Waiter { id: blocked.id, has_turn: step != Step::Try })
         }
@@ -295,6 +315,12 @@ fn enter(cx: &mut Context<'_>) {
     let Some(blocked) = &mut cx.session.blocked else { return };
     let keyspace = cx.host.table().and_then(|table| table.keyspace(cx.session.choices.database.keyspace()));
     blocked.keyspace = keyspace.map(|(id, _)| id).filter(|id| id.is_strong());
+    if blocked.awaited == Awaited::Change
+        && cx.host.table().is_some_and(|table| table.level >= Level::ELEVEN)
+        && let Some(entries) = blocked.call.awaited_entries()
+    {
+        blocked.awaited = entries;
+    }
     cx.shared.waiters.conns.insert(blocked.id, cx.session.conn);
     cx.shared.waiters.notes.extend(blocked.notes(Some(cx.now.mono.micros_since(blocked.since))));
 }

@@ -4,12 +4,16 @@ use crate::limits::KEY_BYTES_MAX;
 use crate::types::{Key, KeyspaceId};
 use crate::wire::field::Max;
 use crate::wire::layout::{enums, structs};
+use bytes::Bytes;
 
 /// The most blocked Redis commands that one message reports or wakes.
 pub const WAIT_NOTES_MAX: usize = 1024;
 
+/// Longest name of a consumer group in a note, in bytes.
+pub const WAIT_GROUP_BYTES_MAX: usize = 1024;
+
 /// What a blocked command waits for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Awaited {
     /// An element of a list, which goes to one waiter.
     Element,
@@ -17,6 +21,8 @@ pub enum Awaited {
     Member,
     /// Any change, which concerns all waiters.
     Change,
+    /// Up to `count` entries of a stream, each of which goes to one consumer of the group. It needs level 11.
+    Entries { group: Bytes, count: u32 },
 }
 
 /// Reports that a blocked command enters the wait queue of one key, is still in it, or leaves it.
@@ -37,5 +43,7 @@ structs! {
 }
 
 enums! {
-    Awaited, "awaited" { 1 => Element, 2 => Member, 3 => Change }
+    Awaited, "awaited" {
+        1 => Element, 2 => Member, 3 => Change, 4 => Entries { group: Max<WAIT_GROUP_BYTES_MAX>, count },
+    }
 }

@@ -7,8 +7,10 @@
 //! | `entries`, `removal` | XADD, XLEN, XRANGE and XSETID; XTRIM, XDEL and their kin |
 //! | `read` | XREAD and XREADGROUP |
 //! | `groups`, `pending`, `info` | XGROUP; XACK, XPENDING and claims; XINFO |
+//! | `backlog` | how many entries wait for a group |
 //! | `dump` | a stream's side of DUMP and RESTORE |
 
+pub(crate) mod backlog;
 mod dump;
 pub(crate) mod entries;
 pub(crate) mod groups;

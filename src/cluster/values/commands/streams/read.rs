@@ -33,7 +33,7 @@ pub(crate) struct Request<'a> {
     pub(crate) keys: Range<usize>,
     /// The names of the group and the consumer.
     pub(crate) reader: Option<(&'a Bytes, &'a Bytes)>,
-    count: usize,
+    pub(crate) count: usize,
     /// Delivered entries become pending. This is false with the option NOACK.
     awaits_ack: bool,
     is_anchor: bool,

@@ -4,7 +4,8 @@
 //! enters --> waits --the key has an element for it--> has a turn --it has popped--> leaves
 //!              ^---------- it has found nothing -----------'  '--silence--> its node is passed over until it is heard
 //! ```
-//! Only the waiters of one node have turns together. That node sends their pops in order, and two nodes would race.
+//! At a list or a sorted set, only the waiters of one node have turns together. That node sends their pops in order,
+//! and two nodes would race. The consumers of a stream are served in no fixed order.
 
 use crate::limits::{WAITER_LEASE_MS, WAITERS_LOOKED_MAX};
 use gtstore_protocol::types::{Ballot, ConnId, Instant, NodeId};
@@ -36,9 +37,22 @@ pub struct Origin {
     pub conn: Option<ConnId>,
 }
 
+/// What a key has for the waiters of a line.
+#[derive(Clone, Copy, Debug)]
+pub enum Supply {
+    /// This many elements, which go to the waiters in the order of their arrival.
+    Elements(usize),
+    /// This many entries of a stream.
+    Entries(usize),
+    /// An error for each waiter.
+    Errors,
+}
+
 #[derive(Debug)]
 struct Waiter {
     origin: Origin,
+    /// The most elements or entries that are kept for the waiter; at least 1.
+    count: usize,
     expires: Instant,
     /// When the waiter's turn lapses, if it has a turn.
     turn: Option<Instant>,
@@ -65,13 +79,20 @@ impl Line {
     }
 
     /// Adds a blocked command to the queue. If it is there already, renews its lease and ends its turn to pop.
-    pub fn enter(&mut self, id: u64, origin: Origin, waited_us: u64, now: Instant) {
+    pub fn enter(&mut self, id: u64, origin: Origin, count: usize, waited_us: u64, now: Instant) {
         let arrival = now.0.cast_signed().saturating_sub_unsigned(waited_us);
         let place = Place { arrival: *self.arrivals.entry(id).or_insert(arrival), id };
         let woken_for = self.waiters.get(&place).and_then(|waiter| waiter.woken_for);
         self.waiters.insert(
             place,
-            Waiter { origin, expires: now.after_ms(WAITER_LEASE_MS), turn: None, is_late: false, woken_for },
+            Waiter {
+                origin,
+                count: count.max(1),
+                expires: now.after_ms(WAITER_LEASE_MS),
+                turn: None,
+                is_late: false,
+                woken_for,
+            },
         );
         self.silent.retain(|&node| node != origin.node);
     }
@@ -96,21 +117,26 @@ impl Line {
         ahead.filter(|(_, waiter)| waiter.is_heard(&self.silent, &is_up)).count()
     }
 
-    /// Wakes the first blocked commands, and reserves the key's `elements` for them up to `until`. `ballot` is that of
+    /// Wakes the first blocked commands, and reserves the key's `supply` for them up to `until`. `ballot` is that of
     /// the key's last write.
     pub fn give_turns(
         &mut self,
         ballot: Ballot,
-        elements: usize,
+        mut supply: Supply,
         until: Instant,
         is_up: impl Fn(NodeId) -> bool,
         mut wake: impl FnMut(Origin, u64),
     ) {
         let (mut first, looked) = (None, self.waiters.iter_mut().take(WAITERS_LOOKED_MAX));
         let heard = looked.filter(|(_, waiter)| waiter.is_heard(&self.silent, &is_up));
-        for (&Place { id, .. }, waiter) in heard.take(elements) {
-            if *first.get_or_insert(waiter.origin.node) != waiter.origin.node {
-                break;
+        for (&Place { id, .. }, waiter) in heard {
+            match &mut supply {
+                Supply::Elements(0) | Supply::Entries(0) => break,
+                Supply::Elements(_) if *first.get_or_insert(waiter.origin.node) != waiter.origin.node => {
+                    break;
+                }
+                Supply::Elements(left) | Supply::Entries(left) => *left = left.saturating_sub(waiter.count),
+                Supply::Errors => {}
             }
             if waiter.turn.is_none() && waiter.woken_for.replace(ballot) != Some(ballot) {
                 waiter.turn = Some(until);
@@ -158,14 +184,14 @@ mod tests {
     fn line(nodes: &[u32]) -> Line {
         let mut line = Line::default();
         for (id, &node) in nodes.iter().enumerate().rev() {
-            line.enter(id as u64, Origin { node: NodeId(node), conn: None }, 1000 - id as u64, NOW);
+            line.enter(id as u64, Origin { node: NodeId(node), conn: None }, 1, 1000 - id as u64, NOW);
         }
         line
     }
 
     fn turns(line: &mut Line, ballot: u64, elements: usize) -> Vec<u64> {
         let mut woken = Vec::new();
-        line.give_turns(Ballot(ballot), elements, LAPSE, |_| true, |_, id| woken.push(id));
+        line.give_turns(Ballot(ballot), Supply::Elements(elements), LAPSE, |_| true, |_, id| woken.push(id));
         woken
     }
 
@@ -182,7 +208,7 @@ mod tests {
     fn a_waiter_that_has_found_nothing_keeps_its_place_and_is_woken_only_by_a_change() {
         let mut line = line(&[1, 2]);
         assert_eq!(turns(&mut line, 1, 1), [0]);
-        line.enter(0, Origin { node: NodeId(1), conn: None }, 0, NOW);
+        line.enter(0, Origin { node: NodeId(1), conn: None }, 1, 0, NOW);
         assert_eq!([turns(&mut line, 1, 1), turns(&mut line, 2, 1)], [vec![], vec![0]]);
     }
 

@@ -10,9 +10,11 @@
 //! | [`claims`] | keys that a script at another node has claimed |
 //! | [`waiters`] | waking blocked commands |
 //! | [`line`](mod@line) | the order of the blocked commands at one key |
+//! | [`cached`] | what a key has for them, as far as that is in memory |
 //! | [`mirrors`] | the changed pages and the drafts that are kept for mirrors |
 
 pub(super) mod batch;
+mod cached;
 pub(super) mod claims;
 mod line;
 pub(super) mod long;

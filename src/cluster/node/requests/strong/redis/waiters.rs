@@ -6,7 +6,8 @@
 //! Lines are only in memory. They only decide when a command is tried, so losing one costs its waiters time and their
 //! order, and nothing else.
 
-use super::line::{Line, Origin};
+use super::cached::{Cached, Lookup};
+use super::line::{Line, Origin, Supply};
 use crate::base::{NO_ROW, Requester};
 use crate::env::Env;
 use crate::invariants::ensure;
@@ -19,13 +20,13 @@ use gtstore_engine::HashedKey;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId};
 use gtstore_protocol::wire::peer::{Awaited, ClusterReply, PeerRequest, WAIT_NOTES_MAX, WaitNote};
-use gtstore_values::commands::count_awaited;
-use gtstore_values::register::Register;
+use gtstore_values::commands::{Backlog, count_awaited};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub struct Waiters {
-    lines: BTreeMap<Key, Vec<KeyLine>>,
+    lines: BTreeMap<Key, BTreeMap<Purpose, Line>>,
     /// The number of waiters in all lines.
     count: usize,
     /// The keys whose values or lines have changed since the last [`wake`](Self::wake).
@@ -34,18 +35,25 @@ pub struct Waiters {
     pub look_at: Option<Instant>,
 }
 
-/// One queue of blocked commands at a key. A key has a queue for each keyspace and for each thing that commands wait
-/// for.
-#[derive(Debug)]
-struct KeyLine {
+/// What the blocked commands of one queue at a key have in common.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Purpose {
     keyspace: KeyspaceId,
+    /// What they wait for. The consumers of a group share a queue whatever their counts, so the count here is 0.
     awaited: Awaited,
-    line: Line,
 }
 
-impl KeyLine {
-    fn is_for(&self, keyspace: KeyspaceId, awaited: Awaited) -> bool {
-        self.keyspace == keyspace && self.awaited == awaited
+impl Purpose {
+    /// The queue that a note is about, and how many entries or elements are kept for its waiter.
+    fn of(note: &WaitNote) -> (Self, usize) {
+        let (awaited, count) = match &note.awaited {
+            // A slice would keep the whole receive buffer alive.
+            Awaited::Entries { group, count } => {
+                (Awaited::Entries { group: Bytes::copy_from_slice(group), count: 0 }, *count as usize)
+            }
+            other @ (Awaited::Element | Awaited::Member | Awaited::Change) => (other.clone(), 1),
+        };
+        (Self { keyspace: note.keyspace, awaited }, count)
     }
 }
 
@@ -99,9 +107,9 @@ impl Waiters {
         waiter: u64,
         env: &Env,
     ) -> usize {
-        let line = self.lines.get(key).and_then(|lines| lines.iter().find(|it| it.is_for(keyspace, awaited)));
+        let line = self.lines.get(key).and_then(|lines| lines.get(&Purpose { keyspace, awaited }));
         let line = line.filter(|_| !env.is_planted(Mutant::OvertakeWaiters));
-        line.map_or(0, |KeyLine { line, .. }| line.ahead_of(waiter, |node| env.reaches(node)))
+        line.map_or(0, |line| line.ahead_of(waiter, |node| env.reaches(node)))
     }
 
     /// Wakes the waiters for which the changed keys have something.
@@ -136,7 +144,7 @@ impl Waiters {
         }
         self.count = 0;
         self.lines.retain(|key, lines| {
-            lines.retain_mut(|KeyLine { line, .. }| {
+            lines.retain(|_, line| {
                 self.changed.extend(line.expire(now).then(|| key.clone()));
                 self.count += line.len();
                 line.len() > 0
@@ -149,7 +157,7 @@ impl Waiters {
 
     /// Checks that `count` equals the number of blocked commands in all queues.
     pub fn check_invariants(&self) -> Result<(), String> {
-        let count: usize = self.lines.values().flatten().map(|it| it.line.len()).sum();
+        let count: usize = self.lines.values().flat_map(BTreeMap::values).map(Line::len).sum();
         ensure!(self.count == count, "{} waiters are counted, but the lines have {count}", self.count);
         Ok(())
     }
@@ -160,24 +168,28 @@ impl Waiters {
         let may_add = note.waited_us.is_some() && !is_full && is_known && note.keyspace.is_strong();
         if may_add && !self.lines.contains_key(&note.key) {
             // A slice would keep the whole receive buffer alive.
-            self.lines.insert(Key::copy_from_slice(&note.key), Vec::new());
+            self.lines.insert(Key::copy_from_slice(&note.key), BTreeMap::new());
         }
         let Some(lines) = self.lines.get_mut(&note.key) else { return };
-        if may_add && !lines.iter().any(|it| it.is_for(note.keyspace, note.awaited)) {
-            lines.push(KeyLine { keyspace: note.keyspace, awaited: note.awaited, line: Line::default() });
+        let (purpose, count) = Purpose::of(note);
+        if may_add {
+            lines.entry(purpose.clone()).or_default();
         }
-        let Some(KeyLine { line, .. }) = lines.iter_mut().find(|it| it.is_for(note.keyspace, note.awaited))
-        else {
-            return;
-        };
+        let Some(line) = lines.get_mut(&purpose) else { return };
         let others = self.count - line.len();
         match note.waited_us {
-            Some(us) if may_add || line.has(note.waiter) => line.enter(note.waiter, origin, us, env.now()),
+            Some(us) if may_add || line.has(note.waiter) => {
+                line.enter(note.waiter, origin, count, us, env.now());
+            }
             Some(_) => {}
+            None if env.is_planted(Mutant::KeepConsumersTurn)
+                && matches!(note.awaited, Awaited::Entries { .. }) => {}
             None => line.leave(note.waiter, origin.node),
         }
         self.count = others + line.len();
-        lines.retain(|KeyLine { line, .. }| line.len() > 0);
+        if line.len() == 0 {
+            lines.remove(&purpose);
+        }
         if lines.is_empty() {
             self.lines.remove(&note.key);
         }
@@ -188,7 +200,7 @@ impl Waiters {
 
 /// Wakes the waiters of a line for which this node's copy of the key has something.
 fn review(
-    &mut KeyLine { keyspace, awaited, ref mut line }: &mut KeyLine,
+    (&Purpose { keyspace, ref awaited }, line): (&Purpose, &mut Line),
     key: &Key,
     cells: &Cells,
     env: &mut Env,
@@ -197,26 +209,47 @@ fn review(
     let Some(sector) = env.table().map(|table| table.sector_of(key)) else { return };
     let hashed = HashedKey::new((keyspace, sector), key);
     let outline = env.replica.engine.find(hashed).outline;
-    let sibling = outline.as_ref().and_then(|outline| outline.siblings().first());
     let ballot = env.replica.accepted(hashed.shard, outline.as_ref()).stored.unwrap_or_default();
-    if awaited == Awaited::Change {
-        return line.wake_all(ballot, wake);
-    }
-    // A key in flight is reviewed when its flight is decided.
     let is_flying = |id| matches!(cells[id].state, State::Open(_) | State::Flying { .. });
-    let Some(sibling) = sibling.filter(|_| !cells.find(hashed).is_some_and(is_flying)) else { return };
-    let bytes = env.replica.engine.cached(sibling).map(Bytes::copy_from_slice);
-    let register = bytes.and_then(|bytes| Register::unseal(bytes, sibling.stamp, sibling.expiry).ok());
-    // If the value is on the disk, assume one element. The first waiter's pop then finds out.
-    let elements = register.map_or(1, |register| {
-        let count =
-            register.held().stored.and_then(|stored| count_awaited(key, stored, awaited)).unwrap_or(0);
-        // A locked key may still show an element that a committed pop has taken. A turn for that element would let a
-        // later waiter race with an earlier one. The key is reviewed again when it is unlocked.
-        if register.lock().is_some() { count.min(1) } else { count }
-    });
+    let cached = Cached { keyspace, env: RefCell::new(&mut *env) };
+    let supply = match awaited {
+        Awaited::Change => return line.wake_all(ballot, wake),
+        Awaited::Entries { group, .. } => entries_of(key, group, &cached),
+        // A key in flight is reviewed when its flight is decided.
+        Awaited::Element | Awaited::Member if cells.find(hashed).is_some_and(is_flying) => return,
+        Awaited::Element | Awaited::Member => elements_of(key, awaited, &cached),
+    };
     let until = env.now().after_ms(WAITER_TURN_MS + 2 * env.traffic.latencies.rounds.ms(env.now()));
-    line.give_turns(ballot, elements, until, |node| env.reaches(node), wake);
+    line.give_turns(ballot, supply, until, |node| env.reaches(node), wake);
+}
+
+fn elements_of(key: &Key, awaited: &Awaited, cached: &Cached<'_>) -> Supply {
+    Supply::Elements(match cached.look_up(key) {
+        Lookup::Here(register) => {
+            let count =
+                register.held().stored.and_then(|stored| count_awaited(key, stored, awaited)).unwrap_or(0);
+            // A locked key may still show an element that a committed pop has taken. A turn for that element would let
+            // a later waiter race with an earlier one. The key is reviewed again when it is unlocked.
+            if register.lock().is_some() { count.min(1) } else { count }
+        }
+        // Assume one element. The first waiter's pop then finds out.
+        Lookup::Unread => 1,
+        Lookup::Absent => 0,
+    })
+}
+
+fn entries_of(key: &Key, group: &Bytes, cached: &Cached<'_>) -> Supply {
+    let backlog = match cached.look_up(key) {
+        Lookup::Here(register) => Backlog::of(key, register.held().stored, group, cached),
+        Lookup::Unread => Backlog::Unknown,
+        Lookup::Absent => Backlog::NoGroup,
+    };
+    match backlog {
+        Backlog::Entries(count) => Supply::Entries(count),
+        Backlog::NoGroup => Supply::Errors,
+        // Assume one entry. If there are more, each consumer that leaves the line has the next one woken.
+        Backlog::Unknown => Supply::Entries(1),
+    }
 }
 
 #[cfg(test)]
