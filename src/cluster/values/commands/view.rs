@@ -412,8 +412,8 @@ impl<'a> View<'a> {
         Ok(self.item(key).map_or(&entries::NONE, Item::decoded))
     }
 
-    /// Changes a key's entries, which [`View::entries`] must have decoded. A missing collection is created, and one that
-    /// ends up empty is deleted.
+    /// Changes a key's entries, which [`View::entries`] must have decoded. A missing collection is created, and one
+    /// that ends up empty is deleted.
     pub(super) fn change_entries(&mut self, key: &Bytes, kind: Kind, change: impl FnOnce(&mut Entries)) {
         let Some(slot) = self.place(key).map(|at| &mut self.slots[at]).filter(|slot| slot.item.is_some())
         else {

@@ -45,7 +45,7 @@ pub use string::{string_length, whole_string};
 
 use super::events::Journal;
 use super::mirror::Memory;
-use crate::limits::PAGES_WRITTEN_BYTES_MAX;
+use crate::limits::{PAGES_READ_BYTES_MAX, PAGES_WRITTEN_BYTES_MAX};
 use crate::step::StepLimits;
 use bytes::Bytes;
 use gtstore_protocol::limits::CARRIED_BYTES_MAX;
@@ -115,7 +115,7 @@ pub(super) enum Fault {
 }
 
 /// The pages as the commands of one atomic operation see them, including their uncommitted changes. The source is asked
-/// once for each page that it has.
+/// once for each page that it has, as long as a short step could have read them all.
 pub struct PageCache<'a> {
     source: &'a dyn Pages,
     limits: StepLimits,
@@ -263,7 +263,12 @@ impl<'a> PageCache<'a> {
     fn read(&self, name: PageName<'_>, number: u64) -> Result<Bytes, Fault> {
         let table = &mut *self.table.borrow_mut();
         let (slot, _) = self.visit(table, name, number)?;
-        table.page(slot).map(|page| table.share(slot, page)).ok_or(Fault::Damaged)
+        let page = table.page(slot).map(|page| table.share(slot, page));
+        // A long step may scan far more than this, and should not hold all of it in memory.
+        if self.effort.borrow().read_bytes > PAGES_READ_BYTES_MAX {
+            table.release(slot);
+        }
+        page.ok_or(Fault::Damaged)
     }
 
     /// Replaces or deletes a page. `is_new` says that it has not existed before.

@@ -108,10 +108,10 @@ impl Sheaf<'_> {
             match *slot {
                 // A page has its height before its body.
                 Some(slot) => {
-                    self.page_cache.edit(table, slot, bytes.start + 1..bytes.end + 1, &items[item])?
+                    self.page_cache.edit(table, slot, bytes.start + 1..bytes.end + 1, &items[item])?;
                 }
                 None => {
-                    body = Some([&node.body[..bytes.start], &items[item], &node.body[bytes.end..]].concat())
+                    body = Some([&node.body[..bytes.start], &items[item], &node.body[bytes.end..]].concat());
                 }
             }
         }

@@ -95,10 +95,15 @@ impl Table {
         key
     }
 
-    /// Notes that a page has been counted as read, and keeps it if the source has had it.
+    /// Notes that a page has been counted as read, and keeps `stored` for further visits.
     pub(super) fn note_read(&mut self, slot: SlotId, stored: Option<Bytes>) {
         let slot = &mut self.slots[slot.0];
         (slot.stored, slot.is_counted) = (stored, true);
+    }
+
+    /// Drops the source's copy of a page, which a further visit must then ask for again.
+    pub(super) fn release(&mut self, slot: SlotId) {
+        self.slots[slot.0].stored = None;
     }
 
     /// Replaces or deletes a page. Deleting a page that the step has made leaves no change.

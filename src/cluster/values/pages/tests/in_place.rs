@@ -1,6 +1,7 @@
 //! Tests of the changes that are made in place, and of the table that keeps a step's pages.
 
 use super::*;
+use gtstore_protocol::ring::Level;
 use twox_hash::XxHash3_64;
 
 /// Commands on one element. Each letter stands for a random word, as in [`draw`].
@@ -106,6 +107,18 @@ fn a_step_asks_for_each_page_once() {
         .run_together(&Vec::from_iter((0..500).map(|it| (format!("ZINCRBY z 900 member{}", it * 5), false))));
     let reads = shard.reads.take();
     assert!(reads.len() > 100 && BTreeSet::from_iter(&reads).len() == reads.len(), "{} reads", reads.len());
+}
+
+#[test]
+fn a_long_step_keeps_no_more_of_the_pages_that_it_scans_than_a_short_one() {
+    let limits = StepLimits::long(Level::ELEVEN, 64 << 20).unwrap();
+    let (mut shard, line) =
+        (Shard { limits, ..Shard::new(PAGE_BYTES) }, format!("RPUSH l {}", "x".repeat(1 << 20)));
+    (0..20).for_each(|_| drop(shard.run(&line)));
+    shard.reads.take();
+    assert_eq!(shard.run_together(&vec![("LPOS l y".to_owned(), false); 2]), [Reply::Nil, Reply::Nil]);
+    // Fifteen elements and their overhead fit into 16 MiB. The other five are asked for twice.
+    assert_eq!(shard.reads.take().len(), 25);
 }
 
 #[test]

@@ -30,6 +30,7 @@ struct Shard {
     cold: BTreeSet<Bytes>,
     asked: RefCell<Vec<Bytes>>,
     attempts: usize,
+    limits: StepLimits,
     /// The key of each page that was given to commands.
     reads: RefCell<Vec<Bytes>>,
     /// The work that was counted for commands that ran together.
@@ -55,6 +56,10 @@ impl Pages for Shard {
 
     fn page_bytes(&self) -> usize {
         self.page_bytes
+    }
+
+    fn limits(&self) -> StepLimits {
+        self.limits
     }
 }
 
