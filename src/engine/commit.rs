@@ -4,24 +4,38 @@
 
 use super::index::outline::{Location, Outline, records_of};
 use super::log::appender::Appended;
-use super::log::record::Record;
+use super::log::record::{Record, write_record};
 use super::storage::FileName;
 use super::{DiskRequest, Engine, Intent, Ticket};
 use bytes::Bytes;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Level};
+use gtstore_protocol::wire::codec::Writer;
 
 impl Engine {
     /// Adds a record to the turn's batch and updates the segment table.
     pub(super) fn append(&mut self, record: &Record, sync: bool) -> Location {
-        let appended = self.log.append(record, sync);
+        self.append_with(sync, |batch, position| write_record(batch, position, record))
+    }
+
+    /// Like [`append`](Self::append), through `write(batch, position)`, which returns the bytes that it has written.
+    #[inline]
+    pub(super) fn append_with(
+        &mut self,
+        sync: bool,
+        write: impl FnOnce(&mut Writer, u64) -> u64,
+    ) -> Location {
+        let appended = self.log.append_with(sync, write);
         self.note_appended(&appended);
         appended.location
     }
 
-    pub(super) fn note_appended(&mut self, appended: &Appended) {
+    fn note_appended(&mut self, appended: &Appended) {
         if let Some(start) = appended.began {
             self.segments.open(start);
+            if !self.settings.planted.is(Mutant::CommitAcrossSegments) {
+                self.committable.clear();
+            }
             // Write a manifest for the new segment, because recovery can detect the loss of a segment only if a
             // manifest covers it. No manifest may be written while damage that recovery has found is unhandled. The one
             // that is written after the damage has been handled covers this segment too.

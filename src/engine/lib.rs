@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `write`, `read`, `forget` | operations on one key |
 //! | `overwrite` | the fast path of a write |
+//! | `registers` | storing the registers of a frame, and logging a held frame once |
 //! | `shards` | listing, searching, hashing and dropping a shard |
 //! | `pinned` | reading strong shards as they were, for a backup |
 //! | `changes/` | which keys have changed, for watches |
@@ -40,6 +41,7 @@ mod overwrite;
 mod pinned;
 mod read;
 mod recovery;
+mod registers;
 mod settings;
 pub mod shard_map;
 mod shards;
@@ -68,7 +70,7 @@ pub use log::index_file;
 pub use log::manifest::{Manifest, ManifestError};
 pub use log::record::{
     BadStretch, FORMAT_VERSION, MergeRecord, OutlineRecord, Record, RecordError, RecordOutline,
-    SEGMENT_HEADER_BYTES, ShelfRecord, Votes, read_record, value_of, write_merge, write_record,
+    SEGMENT_HEADER_BYTES, ShelfRecord, Staged, Votes, read_record, value_of, write_merge, write_record,
 };
 pub use log::writer::{LogWriter, SyncPlan, is_full};
 pub use pinned::PinnedKey;
@@ -90,6 +92,7 @@ use log::reads::Reads;
 use log::segments::Segments;
 use log::valueless::ValuelessRecords;
 use recovery::quarantine::Quarantine;
+use registers::Committable;
 use settings::Settings;
 use upkeep::compaction::Compaction;
 use upkeep::emptied::Emptied;
@@ -109,6 +112,7 @@ pub struct Engine {
     reads: Reads,
     intents: Vec<Intent>,
     valueless: ValuelessRecords,
+    committable: Committable,
     changes: Changes,
     past: Past,
     emptied: Emptied,

@@ -34,6 +34,7 @@ impl Engine {
     pub fn pin(&mut self, id: PinId) {
         self.index.pins.saves_nothing = self.settings.planted.is(Mutant::NoPreImage);
         self.index.pins.begin(id, self.log.end());
+        self.committable.clear();
     }
 
     /// Releases a pin. Does nothing if the pin has already ended.

@@ -6,6 +6,7 @@ use super::index::tree::LEAVES;
 use super::limits::SWEEP_KEYS_PER_TURN;
 use super::log::record::{Record, ShelfRecord, Votes};
 use super::{Engine, Ticket};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Ballot, Key, KeyspaceId, SectorId, Shard};
 
@@ -93,6 +94,9 @@ impl Engine {
         }
         (record.dropped_below, record.needs_rebuild) = (below.max(1), needs_rebuild);
         self.write_shelf(record, true);
+        if !self.settings.planted.is(Mutant::CommitAcrossDrop) {
+            self.committable.clear();
+        }
         self.lose_shard(shard, below, needs_rebuild);
         self.index.drop_shelf(shard);
         self.valueless.drop_shard(shard);

@@ -4,7 +4,7 @@
 
 use super::index::outline::{Kind, Outline, Stored, find};
 use super::log::record::write_merge;
-use super::overwrite::overwriting_sibling;
+use super::overwrite::{RecordSource, Sole, overwriting_sibling};
 use super::{Engine, Found, HashedKey, Ticket};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
@@ -33,7 +33,7 @@ impl Engine {
         self.merge_found((key, &self.find(key)), &object.borrowed(), None, durability)
     }
 
-    /// Like [`merge`](Self::merge), for a key that was just looked up. All writes go through here. If the object is
+    /// Like [`merge`](Self::merge), for a key that was just looked up. If the object is
     /// already encoded, pass the bytes as `body` so that the log need not encode it again.
     #[inline]
     pub fn merge_found(
@@ -49,8 +49,9 @@ impl Engine {
             return self.merge_general(key, before, object, durability);
         };
         self.name_change(key.0, key.1);
-        let ticket = self.overwrite(key, found, (object.context(), sibling), body, durability);
-        Merged { ticket, changed: true, replaced: true }
+        let source = body.map_or(RecordSource::Object(object.context()), RecordSource::Body);
+        self.overwrite(key, found, Sole { context: object.context().entries(), sibling }, source, durability);
+        Merged { ticket: self.log.last_record(), changed: true, replaced: true }
     }
 
     /// Merges any object into `before`, the key's current outline.
@@ -87,11 +88,9 @@ impl Engine {
             let added = after.siblings().iter().filter(|sibling| is_new(sibling)).filter_map(|sibling| {
                 find_content(object, sibling.dot).map(|whole| Sibling { stamp: sibling.stamp, ..*whole })
             });
-            let appended = self.log.append_with(durability == Durability::Sync, |batch, position| {
+            let location = self.append_with(durability == Durability::Sync, |batch, position| {
                 write_merge(batch, position, shard, key, after.context(), kept, added)
             });
-            self.note_appended(&appended);
-            let location = appended.location;
             position = Some(location.position);
             if !after.siblings().iter().any(is_new) {
                 self.note_valueless(shard, key, location, &after);

@@ -275,6 +275,16 @@ mutants! {
     UnnamedSegment,
     /// Compaction points the index at records that are not written yet.
     MoveBeforeWritten,
+    /// Recovery applies a held frame's staged records although they have no commit.
+    ReplayStaged,
+    /// A held frame's staged records are committed in a later segment.
+    CommitAcrossSegments,
+    /// A held frame's staged records are committed although their shard was dropped after they were logged.
+    CommitAcrossDrop,
+    /// A commit also covers the staged records of registers that the merge has left out.
+    CommitSkipped,
+    /// A held frame is not logged again when the segment with its staged records is sealed.
+    LeaveStagedFrame,
     /// Compaction drops a log record that carries no value, such as that of a key's removal, although it is the key's
     /// latest record.
     DropStatements,

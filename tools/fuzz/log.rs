@@ -4,7 +4,8 @@ use crate::input::{crc, length, part, parts, summed};
 use gtstore_engine::testing::SimDisk;
 use gtstore_engine::{
     BadStretch, Engine, EngineSettings, FORMAT_VERSION, FileName, Manifest, MergeRecord, Record,
-    RecordOutline, ShelfRecord, Storage, index_file, inspect, read_record, recover, replace, write_record,
+    RecordOutline, ShelfRecord, Staged, Storage, index_file, inspect, read_record, recover, replace,
+    write_record,
 };
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::types::{Actor, Dot, Incarnation, KeyspaceId, NodeId, SectorId, Stamp, WallMs};
@@ -47,13 +48,15 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         context.add(dot(seq));
         let added = vec![Sibling { dot: dot(seq), stamp: Stamp(seq), expiry, content }];
         let kept = (1..seq).map(dot).collect();
-        Record::Merge(MergeRecord { keyspace, sector: SectorId(0), key: "k".into(), context, kept, added })
+        MergeRecord { keyspace, sector: SectorId(0), key: "k".into(), context, kept, added }
     };
     let seeds = [KeyspaceId(0), KeyspaceId::FIRST_STRONG].map(|keyspace| {
         let records = [
             Record::Batch { watermark: 0 },
-            merge(keyspace, 1, Some("value")),
-            merge(keyspace, 2, None),
+            Record::Merge(merge(keyspace, 1, Some("value"))),
+            Record::Merge(merge(keyspace, 2, None)),
+            Record::Staged(merge(keyspace, 3, Some("staged"))),
+            Record::Commit(Staged { start: 0, end: 1000 }),
             Record::Shelf(ShelfRecord { keyspace, dropped_below: 40, ..ShelfRecord::default() }),
             Record::Settled(BadStretch { position: 1, end: 2 }),
         ];
@@ -63,7 +66,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
             .concat();
         let sealed = [&tail[..], &part(SEAL, &[]), &tail].concat();
         let mut disk = directory(&sealed).expect("a disk without faults");
-        assert!(inspect::check(&mut disk).is_ok_and(|report| report.is_clean() && report.records == 10));
+        assert!(inspect::check(&mut disk).is_ok_and(|report| report.is_clean() && report.records == 14));
         let [index, manifest] = [FileName::SegmentIndex(0), FileName::Manifest]
             .map(|file| disk.read(file).ok().flatten().expect("it was written"));
         let indexed = [tail.clone(), part(INDEX, &[&index[12..16], &index[48..]].concat())].concat();

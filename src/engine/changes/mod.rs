@@ -59,6 +59,12 @@ impl Engine {
         self.changes.ring.end
     }
 
+    /// A log position at or after which the records of all later changes lie, also after a crash.
+    #[must_use]
+    pub fn next_trace(&self) -> u64 {
+        self.committable.floor(self.log.watermark())
+    }
+
     /// Whether the ring still holds every change of a keyspace from sequence number `number` on.
     #[must_use]
     pub fn has_names(&self, keyspace: KeyspaceId, number: u64) -> bool {
@@ -91,7 +97,7 @@ impl Engine {
     pub(crate) fn name_change(&mut self, (keyspace, _): Shard, key: &[u8]) {
         let changes = &mut self.changes;
         if !changes.followed.is_empty() && !changes.is_muted && changes.followed.contains_key(&keyspace) {
-            changes.ring.push(keyspace, key, self.log.end());
+            changes.ring.push(keyspace, key, self.committable.floor(self.log.end()));
         }
     }
 

@@ -17,7 +17,7 @@ pub(super) struct Ring {
 #[derive(Debug, Default)]
 struct Chunk {
     first: u64,
-    /// The log position at which the log ended before the chunk's first change.
+    /// The records of the chunk's changes lie at or after this log position.
     log: u64,
     /// Each key's keyspace, and the offset in `bytes` at which the key ends.
     entries: Vec<(KeyspaceId, u16)>,

@@ -36,8 +36,8 @@ use self::weight::bytes_of;
 use crate::limits::{CACHE_CHUNKS_PER_TURN, LEAVES_KEYS_MIN, SWEEP_KEYS_PER_TURN};
 use bytes::Bytes;
 use gtstore_protocol::ring::tag_of;
-use gtstore_protocol::types::{Dot, Instant, Key, KeyspaceId, SectorId, Shard, WallMs};
-use gtstore_protocol::version::{Parts, Sibling, VersionVector};
+use gtstore_protocol::types::{Actor, Dot, Instant, Key, KeyspaceId, SectorId, Shard, WallMs};
+use gtstore_protocol::version::{Parts, Sibling};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
@@ -162,11 +162,11 @@ impl Index {
         spot: Spot,
         key: &[u8],
         before: Option<&Outline>,
-        (context, sibling): (&VersionVector, &Sibling<Stored>),
+        (context, sibling): (&[(Actor, u64)], &Sibling<Stored>),
         value: Option<&[u8]>,
     ) {
         self.pins.save((spot.shard, spot.tag, key), before);
-        let after = (context.entries(), std::slice::from_ref(sibling));
+        let after = (context, std::slice::from_ref(sibling));
         let slot_at = entry::encode(key, after, &mut self.actors, &mut self.packed);
         let (held, new) = (before.map(Outline::siblings).unwrap_or_default(), &sibling.content);
         let cached = self.put(spot).zip(value);

@@ -8,8 +8,11 @@ mod values;
 use super::index::outline::{Kind, Location};
 use super::log::index_file::{self, BuildError, IndexFile};
 use super::log::manifest::Manifest;
-use super::log::record::{OutlineRecord, Record, SEGMENT_HEADER_BYTES, SegmentHead, ShelfRecord};
+use super::log::record::{
+    OutlineRecord, Record, RecordOutline, SEGMENT_HEADER_BYTES, SegmentHead, ShelfRecord,
+};
 use super::log::scan::Scan;
+use super::recovery::commits::Commits;
 use super::recovery::{Damage, Recovered, RecoveryError, survey};
 use super::storage::{FileName, Storage};
 use bytes::Bytes;
@@ -66,13 +69,26 @@ pub fn dump(
     survey(&mut DryRun(storage), each)
 }
 
+/// Like [`dump`], but gives the records as a start replays them: without values, and staged ones only if committed.
+fn replay(
+    storage: &mut impl Storage,
+    mut each: impl FnMut(Location, OutlineRecord),
+) -> Result<Recovered, RecoveryError> {
+    let mut commits = Commits::new(Planted::NONE);
+    dump(storage, &mut |segment, location, record| {
+        commits.pass(segment, &[RecordOutline { location, record: record.into_outline() }], &mut |group| {
+            group.iter().for_each(|told| each(told.location, told.record.clone()));
+        });
+    })
+}
+
 /// Verifies every record, every index file against its segment, and the manifest.
 ///
 /// # Errors
 /// As for [`recover`](super::recover). Damage is not an error: see [`Report`].
 pub fn check(storage: &mut impl Storage) -> Result<Report, RecoveryError> {
     let mut census = Census::default();
-    let found = dump(storage, &mut |_, location, record| census.count(location, record.into_outline()))?;
+    let found = replay(storage, |location, record| census.count(location, record))?;
     let mut report = Report { records: found.records, torn_bytes: found.cut_bytes, ..Report::default() };
     let (settled, damage) = found.damage.iter().copied().partition(|damage| census.is_settled(damage));
     report.damage = damage;
@@ -198,7 +214,7 @@ impl Census {
             OutlineRecord::Settled(stretch) => {
                 self.settled.insert(stretch.position, (stretch.end, location));
             }
-            OutlineRecord::Batch { .. } => {}
+            OutlineRecord::Batch { .. } | OutlineRecord::Commit(_) => {}
         }
     }
 
@@ -385,6 +401,7 @@ mod tests {
             sector: SectorId(sector),
             key: Bytes::from(key),
             context: Default::default(),
+            is_staged: false,
             kept: kept.iter().map(|&seq| dot(seq)).collect(),
             added: added
                 .iter()

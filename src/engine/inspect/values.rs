@@ -1,6 +1,6 @@
 //! Extracts a keyspace's current values from a log, to rescue them from a damaged directory.
 
-use super::dump;
+use super::{dump, replay};
 use crate::index::outline::{Kind, Location};
 use crate::log::record::{OutlineRecord, Record};
 use crate::recovery::{Recovered, RecoveryError};
@@ -24,10 +24,10 @@ pub fn values(
     each: &mut impl FnMut(&Key, &Sibling),
 ) -> Result<Recovered, RecoveryError> {
     let mut latest = Latest::default();
-    dump(storage, &mut |_, location, record| latest.note(keyspace, location, record.into_outline()))?;
+    replay(storage, |location, record| latest.note(keyspace, location, record))?;
     let wanted = latest.values(conflict);
     dump(storage, &mut |_, location, record| {
-        if let Record::Merge(merge) = record {
+        if let Record::Merge(merge) | Record::Staged(merge) = record {
             let wanted = merge.added.iter().filter(|sibling| wanted.contains(&(location, sibling.dot)));
             wanted.for_each(|sibling| each(&merge.key, sibling));
         }
@@ -46,7 +46,9 @@ struct Latest {
 impl Latest {
     fn note(&mut self, wanted: KeyspaceId, location: Location, record: OutlineRecord) {
         match record {
-            OutlineRecord::Merge { keyspace, sector, key, context, kept, added } if keyspace == wanted => {
+            OutlineRecord::Merge { keyspace, sector, key, context, kept, added, .. }
+                if keyspace == wanted =>
+            {
                 // Copy the key, or it would pin the read buffer.
                 let object = self.keys.entry((sector, Bytes::copy_from_slice(&key))).or_default();
                 let stayed = object.siblings().iter().filter(|sibling| kept.contains(&sibling.dot)).cloned();
@@ -69,6 +71,7 @@ impl Latest {
             OutlineRecord::Merge { .. }
             | OutlineRecord::Shelf(_)
             | OutlineRecord::Batch { .. }
+            | OutlineRecord::Commit(_)
             | OutlineRecord::Settled(_) => {}
         }
     }

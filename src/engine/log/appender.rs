@@ -83,12 +83,7 @@ impl Appender {
         }
     }
 
-    /// Adds a record to the turn's batch.
-    pub(crate) fn append(&mut self, record: &Record, sync: bool) -> Appended {
-        self.append_with(sync, |batch, position| write_record(batch, position, record))
-    }
-
-    /// Adds a record through `write(batch, position)`, which returns the record's length.
+    /// Adds a record to the turn's batch through `write(batch, position)`, which returns the record's length.
     pub(crate) fn append_with(
         &mut self,
         sync: bool,
@@ -137,6 +132,11 @@ impl Appender {
     /// The bytes of the records that are not written yet, and of the buffer that is kept for the next batch.
     pub(crate) fn buffer_bytes(&self) -> u64 {
         self.next_position - self.written_position + self.previous.len() as u64
+    }
+
+    /// The start of the segment that has the last record.
+    pub(crate) fn open_segment(&self) -> u64 {
+        self.segment
     }
 
     /// Log position after the last record.

@@ -3,6 +3,8 @@
 //! ```text
 //! outline  | record's length | kind u8 | ...
 //! merge    | 1 | keyspace | sector | length, key | count, context | count, kept dots | count, added
+//! staged   | 5 | as for a merge
+//! commit   | 6 | start | end
 //! batch    | 2 | watermark
 //! shelf    | 3 | keyspace | sector | fence | dropped below | needs a rebuild, 0 or 1
 //! dot      | node | incarnation | sequence                    also an entry of a context
@@ -13,7 +15,7 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
-use super::record::{BadStretch, OutlineRecord, RecordOutline, ShelfRecord, Votes};
+use super::record::{BadStretch, OutlineRecord, RecordOutline, ShelfRecord, Staged, Votes};
 use crate::index::outline::{Kind, Location};
 use crate::limits::STORED_KEY_BYTES_MAX;
 use bytes::Bytes;
@@ -28,6 +30,8 @@ const MERGE: u8 = 1;
 const BATCH: u8 = 2;
 const SHELF: u8 = 3;
 const SETTLED: u8 = 4;
+const STAGED: u8 = 5;
+const COMMIT: u8 = 6;
 const HAS_VALUE: u8 = 1;
 const HAS_EXPIRY: u8 = 2;
 
@@ -35,8 +39,8 @@ const HAS_EXPIRY: u8 = 2;
 pub(crate) fn encode(out: &mut Vec<u8>, outline: &RecordOutline) {
     leb128::write(out, u64::from(outline.location.bytes));
     match &outline.record {
-        OutlineRecord::Merge { keyspace, sector, key, context, kept, added } => {
-            out.push(MERGE);
+        OutlineRecord::Merge { keyspace, sector, key, context, kept, added, is_staged } => {
+            out.push(if *is_staged { STAGED } else { MERGE });
             leb128::write(out, u64::from(keyspace.0));
             leb128::write(out, u64::from(sector.0));
             leb128::write(out, key.len() as u64);
@@ -64,6 +68,11 @@ pub(crate) fn encode(out: &mut Vec<u8>, outline: &RecordOutline) {
                 [promised.0, floor.0, reaped.0].into_iter().for_each(|number| leb128::write(out, number));
                 out.push(u8::from(is_learner));
             }
+        }
+        OutlineRecord::Commit(range) => {
+            out.push(COMMIT);
+            leb128::write(out, range.start);
+            leb128::write(out, range.end);
         }
         OutlineRecord::Settled(stretch) => {
             out.push(SETTLED);
@@ -141,7 +150,10 @@ impl Outlines {
         let mut fields = Fields { bytes: &self.bytes, at: self.at };
         let bytes = fields.small()?;
         let record = match fields.u8()? {
-            MERGE => merge(&self.bytes, &mut fields, self.spare.pop().unwrap_or_default())?,
+            kind @ (MERGE | STAGED) => {
+                merge(&self.bytes, &mut fields, self.spare.pop().unwrap_or_default(), kind == STAGED)?
+            }
+            COMMIT => OutlineRecord::Commit(Staged { start: fields.varint()?, end: fields.varint()? }),
             BATCH => OutlineRecord::Batch { watermark: fields.varint()? },
             SHELF => {
                 let (keyspace, sector) = (KeyspaceId(fields.u16()?), SectorId(fields.u16()?));
@@ -186,12 +198,15 @@ impl Outlines {
                 added.clear();
                 self.spare.push(Lists { context, kept, added });
             }
-            OutlineRecord::Batch { .. } | OutlineRecord::Shelf(_) | OutlineRecord::Settled(_) => {}
+            OutlineRecord::Batch { .. }
+            | OutlineRecord::Shelf(_)
+            | OutlineRecord::Settled(_)
+            | OutlineRecord::Commit(_) => {}
         }
     }
 }
 
-fn merge(bytes: &Bytes, fields: &mut Fields<'_>, lists: Lists) -> Option<OutlineRecord> {
+fn merge(bytes: &Bytes, fields: &mut Fields<'_>, lists: Lists, is_staged: bool) -> Option<OutlineRecord> {
     let Lists { mut context, mut kept, mut added } = lists;
     let (keyspace, sector) = (KeyspaceId(fields.u16()?), SectorId(fields.u16()?));
     let key_bytes = fields.count(STORED_KEY_BYTES_MAX)?;
@@ -206,7 +221,7 @@ fn merge(bytes: &Bytes, fields: &mut Fields<'_>, lists: Lists) -> Option<Outline
     for _ in 0..fields.count(SIBLINGS_DECODED_MAX)? {
         added.push(fields.added()?);
     }
-    Some(OutlineRecord::Merge { keyspace, sector, key, context, kept, added })
+    Some(OutlineRecord::Merge { keyspace, sector, key, context, kept, added, is_staged })
 }
 
 /// Fields read one after the other. Every count is checked against the bytes left.
@@ -288,6 +303,7 @@ mod tests {
         let merge = OutlineRecord::Merge {
             keyspace: KeyspaceId(u16::MAX),
             sector: SectorId(300),
+            is_staged: true,
             key: Bytes::from_static(b"key"),
             context: VersionVector::from_entries([(dot(1, 9).actor, 9), (dot(3, 7).actor, u64::MAX / 2)]),
             kept: vec![dot(1, 9), dot(u32::MAX, u64::MAX)],

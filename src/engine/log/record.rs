@@ -9,12 +9,14 @@
 //!           | 3 | fence u64 | dropped below u64 | flags u8 (bit 0: needs a rebuild)   a shard's state
 //!               | promised u64 | floor u64 | reaped u64 | learner u8                ... if it is strong
 //!           | 4 | position u64 | end u64                                   damage that was dealt with
+//!           | 5 | as for a merge                          a staged merge, which needs a commit
+//!           | 6 | start u64 | end u64                     a commit of the staged merges in that range
 //! ```
 //! The last record of a segment may be followed by zeros: preallocated space.
 //!
 //! A record contains its own log position, so stale bytes on the disk cannot pass for a current record. Keyspace
 //! and sector are under the header's checksum, so the affected shard is known even if the body is damaged. Kinds 2
-//! and 4 belong to no shard and use [`NO_SECTOR`].
+//! and 4 belong to no shard and use [`NO_SECTOR`]. A commit has [`ANY_SHARD`].
 //!
 //! A merge record lists the dots that were kept and carries only siblings that are new or have a raised stamp.
 //! Replaying records in order rebuilds the object. The watermark is the log position known to be synced when the
@@ -29,14 +31,16 @@ pub use crate::io::SEGMENT_HEADER_BYTES;
 use crate::limits::{RECORD_BYTES_MAX, STORED_KEY_BYTES_MAX};
 use bytes::{Buf, BufMut, Bytes};
 use gtstore_protocol::limits::{ACTORS_MAX, SIBLINGS_DECODED_MAX};
-use gtstore_protocol::types::{Ballot, Dot, Key, KeyspaceId, SectorId, Stamp, Term};
+use gtstore_protocol::types::{Ballot, Dot, Key, KeyspaceId, SectorId, Shard, Stamp, Term};
 use gtstore_protocol::version::{Sibling, SiblingRef, VersionVector};
 use gtstore_protocol::wire::codec::{Cursor, DecodeError, Reader, Writer};
 use gtstore_protocol::wire::field::Field;
 use gtstore_protocol::wire::frame::sum_of_header;
 use gtstore_protocol::wire::layout::structs;
-use gtstore_protocol::wire::peer::Body;
-use gtstore_protocol::wire::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
+use gtstore_protocol::wire::peer::{Body, Envelope};
+use gtstore_protocol::wire::{
+    HAS_EXPIRY, HAS_VALUE, MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling,
+};
 
 /// Bytes before a record's body.
 pub const RECORD_HEADER_BYTES: usize = 24;
@@ -44,6 +48,8 @@ pub const RECORD_HEADER_BYTES: usize = 24;
 pub const FORMAT_VERSION: u32 = 1;
 /// The sector field of a record that belongs to no shard. No real sector has this number.
 pub const NO_SECTOR: SectorId = SectorId(u16::MAX);
+/// The shard in the header of a commit, whose loss can affect any shard.
+pub(crate) const ANY_SHARD: Shard = (KeyspaceId(u16::MAX), NO_SECTOR);
 /// Bytes of a record's header that its first checksum covers.
 const HEADER_FIELDS_BYTES: usize = 16;
 const MAGIC: [u8; 8] = *b"GTSTLOG\0";
@@ -51,6 +57,11 @@ const MAGIC: [u8; 8] = *b"GTSTLOG\0";
 const BATCH: u8 = 2;
 pub(super) const SHELF: u8 = 3;
 const SETTLED: u8 = 4;
+const STAGED: u8 = 5;
+const COMMIT: u8 = 6;
+/// The bytes of a register's record between its key and its expiry: the context, an empty list of kept dots, the number
+/// of siblings, and the sibling's dot, stamp and flags.
+const REGISTER_FIELDS_BYTES: usize = (4 + 16) + 4 + 4 + (16 + 8 + 1);
 /// The flag in a shard's state record which says that the shard must be rebuilt from its other owners.
 const NEEDS_REBUILD: u8 = 1;
 
@@ -68,6 +79,19 @@ pub enum Record {
     Shelf(ShelfRecord),
     /// Damage to unknown shards was handled: every shard it could affect was dropped.
     Settled(BadStretch),
+    /// A register of a held frame. It is a merge that takes effect only at a commit in the same segment.
+    Staged(MergeRecord),
+    /// The staged records in this range take effect now.
+    Commit(Staged),
+}
+
+/// A range of the log that has only staged records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Staged {
+    /// The log position of the first record.
+    pub start: u64,
+    /// The log position just after the last record.
+    pub end: u64,
 }
 
 /// A damaged range of the log.
@@ -112,6 +136,7 @@ pub struct Votes {
 
 structs! {
     Votes { promised, floor, reaped, is_learner }
+    Staged { start, end }
 }
 
 /// A record without its values: what the index needs to know of it.
@@ -140,6 +165,8 @@ pub enum OutlineRecord {
         kept: Vec<Dot>,
         /// Siblings whose contents this record carries, with the size of each value.
         added: Vec<Sibling<Kind>>,
+        /// Whether the record takes effect only at a commit.
+        is_staged: bool,
     },
     /// The new state of a shard.
     Shelf(ShelfRecord),
@@ -150,6 +177,8 @@ pub enum OutlineRecord {
     },
     /// Damage to unknown shards was handled: every shard that it could affect was dropped.
     Settled(BadStretch),
+    /// The staged records in this range take effect now.
+    Commit(Staged),
 }
 
 /// What a merge did to a key's object.
@@ -184,7 +213,8 @@ impl Record {
     /// The shard written in the record's header.
     fn shard(&self) -> (KeyspaceId, SectorId) {
         match self {
-            Record::Merge(merge) => (merge.keyspace, merge.sector),
+            Record::Merge(merge) | Record::Staged(merge) => (merge.keyspace, merge.sector),
+            Record::Commit(_) => ANY_SHARD,
             Record::Shelf(shelf) => (shelf.keyspace, shelf.sector),
             Record::Batch { .. } | Record::Settled(_) => (KeyspaceId(0), NO_SECTOR),
         }
@@ -193,8 +223,10 @@ impl Record {
     /// The record without its values.
     #[must_use]
     pub fn into_outline(self) -> OutlineRecord {
+        let is_staged = matches!(self, Record::Staged(_));
         match self {
-            Record::Merge(merge) => OutlineRecord::Merge {
+            Record::Merge(merge) | Record::Staged(merge) => OutlineRecord::Merge {
+                is_staged,
                 keyspace: merge.keyspace,
                 sector: merge.sector,
                 key: merge.key,
@@ -209,6 +241,7 @@ impl Record {
             Record::Shelf(shelf) => OutlineRecord::Shelf(shelf),
             Record::Batch { watermark } => OutlineRecord::Batch { watermark },
             Record::Settled(stretch) => OutlineRecord::Settled(stretch),
+            Record::Commit(range) => OutlineRecord::Commit(range),
         }
     }
 }
@@ -265,6 +298,16 @@ pub fn write_record(out: &mut Writer, position: u64, record: &Record) -> u64 {
             let (kept, added) = (merge.kept.iter().copied(), merge.added.iter().map(Sibling::borrowed));
             write_merge(out, position, record.shard(), &merge.key, &merge.context, kept, added)
         }
+        Record::Staged(merge) => write_framed(out, position, record.shard(), |out| {
+            let (kept, added) = (merge.kept.iter().copied(), merge.added.iter().map(Sibling::borrowed));
+            let kind = out.mark();
+            encode_merge(&merge.key, &merge.context, kept, added, out);
+            out.patch(kind, &[STAGED]);
+        }),
+        Record::Commit(range) => write_framed(out, position, record.shard(), |out| {
+            out.u8(COMMIT);
+            range.write(out);
+        }),
         Record::Batch { watermark } => write_framed(out, position, record.shard(), |out| {
             out.u8(BATCH);
             out.u64(*watermark);
@@ -299,6 +342,44 @@ pub fn write_merge<'a>(
     write_framed(out, position, shard, |out| encode_merge(key, context, kept, added, out))
 }
 
+/// Appends the merge record of a strong key's register, with the same bytes as [`write_merge`] but in fewer steps.
+/// Returns the bytes it took.
+#[inline]
+pub(crate) fn write_register(
+    out: &mut Writer,
+    position: u64,
+    is_staged: bool,
+    (shard, key): (Shard, &[u8]),
+    ballot: Ballot,
+    Envelope { stamp, expiry, bytes }: Envelope<'_>,
+) -> u64 {
+    let mut fields = [0; REGISTER_FIELDS_BYTES];
+    let mut rest = fields.as_mut_slice();
+    // The actor of every register's dot is zero.
+    let put_dot = |rest: &mut &mut [u8]| [0, ballot.0].into_iter().for_each(|number| rest.put_u64_le(number));
+    rest.put_u32_le(1);
+    put_dot(&mut rest);
+    rest.put_u32_le(0);
+    rest.put_u32_le(1);
+    put_dot(&mut rest);
+    rest.put_u64_le(stamp.0);
+    rest.put_u8(if expiry.is_some() { HAS_VALUE | HAS_EXPIRY } else { HAS_VALUE });
+    write_framed(out, position, shard, |out| {
+        out.u8(if is_staged { STAGED } else { MERGE });
+        out.bytes(key);
+        out.raw(&fields);
+        expiry.into_iter().for_each(|at| out.u64(at.0));
+        out.bytes(bytes);
+    })
+}
+
+/// The bytes that [`write_register`] takes.
+#[inline]
+pub(crate) fn register_bytes(key: &[u8], Envelope { expiry, bytes, .. }: Envelope<'_>) -> u32 {
+    let fixed = RECORD_HEADER_BYTES + 1 + 4 + REGISTER_FIELDS_BYTES + expiry.map_or(0, |_| 8) + 4;
+    u32::try_from(fixed + key.len() + bytes.len()).unwrap_or(u32::MAX)
+}
+
 /// Appends a merge record whose body a coordinator has encoded. Returns the bytes it took.
 #[inline]
 pub fn write_body(out: &mut Writer, position: u64, shard: (KeyspaceId, SectorId), body: Body<'_>) -> u64 {
@@ -308,6 +389,7 @@ pub fn write_body(out: &mut Writer, position: u64, shard: (KeyspaceId, SectorId)
 }
 
 /// Appends a header and the body that `body` writes. Returns their total length.
+#[inline]
 fn write_framed(
     out: &mut Writer,
     position: u64,
@@ -411,7 +493,7 @@ pub fn value_of(
 /// A dot's value within a merge record's body.
 fn find_value<'a>(body: &'a [u8], key: &[u8], dot: Dot) -> Result<Option<&'a [u8]>, DecodeError> {
     let mut cursor = Cursor::over(body);
-    if cursor.u8()? != MERGE || cursor.slice("key", STORED_KEY_BYTES_MAX)? != key {
+    if !matches!(cursor.u8()?, MERGE | STAGED) || cursor.slice("key", STORED_KEY_BYTES_MAX)? != key {
         return Ok(None);
     }
     decode_vector(&mut cursor)?;
@@ -431,7 +513,7 @@ fn decode_body(shard: (KeyspaceId, SectorId), body: Bytes) -> Result<Record, Dec
     let (keyspace, sector) = shard;
     let mut reader = Reader::new(body);
     let record = match reader.u8()? {
-        MERGE => {
+        kind @ (MERGE | STAGED) => {
             let key = reader.bytes("key", STORED_KEY_BYTES_MAX)?;
             let context = decode_vector(&mut reader)?;
             let kept_count = reader.count("kept dots", SIBLINGS_DECODED_MAX.max(ACTORS_MAX), 16)?;
@@ -444,8 +526,10 @@ fn decode_body(shard: (KeyspaceId, SectorId), body: Bytes) -> Result<Record, Dec
             for _ in 0..added_count {
                 added.push(decode_sibling(&mut reader)?);
             }
-            Record::Merge(MergeRecord { keyspace, sector, key, context, kept, added })
+            let merge = MergeRecord { keyspace, sector, key, context, kept, added };
+            if kind == STAGED { Record::Staged(merge) } else { Record::Merge(merge) }
         }
+        COMMIT => Record::Commit(Staged::read(&mut reader, "commit")?),
         BATCH => Record::Batch { watermark: reader.u64()? },
         SHELF => {
             let (fence, dropped_below) = (reader.u64()?, reader.u64()?);
@@ -468,7 +552,7 @@ fn decode_body(shard: (KeyspaceId, SectorId), body: Bytes) -> Result<Record, Dec
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gtstore_protocol::types::{Actor, Incarnation, NodeId, Stamp};
+    use gtstore_protocol::types::{Actor, Incarnation, NodeId, Stamp, WallMs};
     use gtstore_protocol::version::{Content, Context, Object, Replaces};
 
     fn object(seqs: &[u64]) -> Object {
@@ -534,7 +618,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sectors_state_a_batch_and_damage_dealt_with_are_read_back() {
+    fn the_records_without_a_key_are_read_back() {
         let shelf = ShelfRecord {
             keyspace: KeyspaceId(7),
             sector: SectorId(9),
@@ -547,11 +631,30 @@ mod tests {
             Votes { promised: Term(3), floor: Ballot(1 << 40), reaped: Stamp(u64::MAX), is_learner: true };
         let strong = ShelfRecord { keyspace: KeyspaceId::FIRST_STRONG, votes, ..shelf };
         let settled = Record::Settled(BadStretch { position: 6, end: u64::MAX });
-        for record in [Record::Shelf(shelf), Record::Shelf(strong), Record::Batch { watermark: 77 }, settled]
-        {
+        let (batch, commit) =
+            (Record::Batch { watermark: 77 }, Record::Commit(Staged { start: 6, end: 400 }));
+        for record in [Record::Shelf(shelf), Record::Shelf(strong), batch, settled, commit] {
             let bytes = bytes_of(&record);
             assert_eq!(read_record(&bytes, 500), Ok((record.clone(), bytes.len())));
             assert_eq!(read_record_head(&bytes, 500).unwrap().shard, record.shard());
+        }
+    }
+
+    #[test]
+    fn a_registers_record_is_that_of_its_object_and_has_the_predicted_length() {
+        let (shard, ballot, stamp) =
+            ((KeyspaceId::FIRST_STRONG, SectorId(9)), Ballot(1 << 40 | 7), Stamp(99));
+        for (is_staged, expiry) in [(false, None), (true, None), (true, Some(WallMs::DELETED))] {
+            let sibling =
+                Sibling { dot: ballot.dot(), stamp, expiry, content: Content::Value("state".into()) };
+            let merge = between(shard, b"key", None, &Object::from_parts(ballot.dot().into(), vec![sibling]));
+            let record = if is_staged { Record::Staged(merge) } else { Record::Merge(merge) };
+            let (mut out, envelope) = (Writer::default(), Envelope { stamp, expiry, bytes: b"state" });
+            let written = write_register(&mut out, 500, is_staged, (shard, b"key"), ballot, envelope);
+            assert_eq!(written, u64::from(register_bytes(b"key", envelope)));
+            let bytes = out.into_bytes();
+            assert_eq!(bytes, bytes_of(&record));
+            assert_eq!(read_record(&bytes, 500), Ok((record, bytes.len())));
         }
     }
 

@@ -8,7 +8,7 @@
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
 use super::record::{
-    NO_SECTOR, RECORD_HEADER_BYTES, Record, RecordError, SEGMENT_HEADER_BYTES, SHELF, SegmentHead,
+    ANY_SHARD, NO_SECTOR, RECORD_HEADER_BYTES, Record, RecordError, SEGMENT_HEADER_BYTES, SHELF, SegmentHead,
     ShelfRecord, read_record, read_record_head, read_segment_header,
 };
 use crate::index::outline::Location;
@@ -161,7 +161,11 @@ impl Scan {
             Err(RecordError::Truncated) => "a record is cut off",
             Err(RecordError::Damaged) => "a record's content is damaged",
         };
-        let lost = if head.shard.1 == NO_SECTOR { Lost::Mark } else { Lost::Of(head.shard) };
+        let lost = match head.shard {
+            ANY_SHARD => Lost::Unknown,
+            (_, NO_SECTOR) => Lost::Mark,
+            shard => Lost::Of(shard),
+        };
         Ok(Found::Bad(Bad { position, end: self.next, lost, what }))
     }
 

@@ -165,6 +165,7 @@ pub(crate) fn seq_of(outline: &RecordOutline) -> Option<u64> {
         crate::OutlineRecord::Merge { added, .. } => added.first().map(|sibling| sibling.dot.seq),
         crate::OutlineRecord::Batch { .. }
         | crate::OutlineRecord::Shelf(_)
+        | crate::OutlineRecord::Commit(_)
         | crate::OutlineRecord::Settled(_) => None,
     }
 }

@@ -15,6 +15,7 @@
 
 #![warn(clippy::indexing_slicing, clippy::cast_possible_truncation)]
 
+pub(super) mod commits;
 mod drops;
 mod opening;
 pub(super) mod quarantine;
@@ -30,6 +31,7 @@ use super::log::manifest::{Manifest, ManifestError};
 use super::log::record::{Record, RecordOutline, SegmentHead};
 use super::log::writer::is_full;
 use super::storage::{FileName, Storage, replace};
+use commits::Commits;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{KeyspaceId, SectorId};
@@ -146,7 +148,8 @@ impl fmt::Display for RecoveryError {
 }
 
 /// Replays a data directory's log through `each`, in order, and leaves it ready for appending. Every replayed
-/// record is durable. A segment of `segment_bytes` or more is sealed.
+/// record is durable. A segment of `segment_bytes` or more is sealed. A staged record is replayed as an ordinary one,
+/// in place of its commit.
 ///
 /// If an index file proves invalid partway, its segment is replayed again from the start. That is safe because a
 /// key's last record wins.
@@ -176,10 +179,11 @@ fn recover_noting_holes<S: Storage>(
     each: &mut impl FnMut(&[RecordOutline]),
 ) -> Result<Recovered, RecoveryError> {
     let mode = Mode { planted, copies: !planted.is(Mutant::KeepUnsyncedSegment), reads_all: false };
+    let mut commits = Commits::new(planted);
     run(storage, segment_bytes, mode, note_hole, &mut |told: Replayed<'_>| match told {
-        Replayed::Outlines(outlines) => each(outlines),
-        Replayed::Whole(_, location, record) => {
-            each(&[RecordOutline { location, record: record.into_outline() }]);
+        Replayed::Outlines(segment, outlines) => commits.pass(segment, outlines, each),
+        Replayed::Whole(segment, location, record) => {
+            commits.pass(segment, &[RecordOutline { location, record: record.into_outline() }], each);
         }
     })
 }
@@ -196,7 +200,7 @@ pub(super) fn survey(
     let mode = Mode { planted: Planted::NONE, copies: false, reads_all: true };
     run(storage, u64::MAX, mode, &mut |_| Ok(()), &mut |told: Replayed<'_>| match told {
         Replayed::Whole(segment, location, record) => each(segment, location, record),
-        Replayed::Outlines(_) => {}
+        Replayed::Outlines(..) => {}
     })
 }
 
@@ -204,8 +208,8 @@ pub(super) fn survey(
 enum Replayed<'a> {
     /// A whole record read from a segment, with the segment's start and the record's location.
     Whole(u64, Location, Record),
-    /// A group of consecutive records read from an index file, without their values.
-    Outlines(&'a [RecordOutline]),
+    /// A group of consecutive records read from an index file, without their values, and their segment's start.
+    Outlines(u64, &'a [RecordOutline]),
 }
 
 /// How a log is recovered.

@@ -14,6 +14,7 @@ use crate::log::reads::Reads;
 use crate::log::record::{OutlineRecord, RecordOutline};
 use crate::log::segments::Segments;
 use crate::log::valueless::ValuelessRecords;
+use crate::registers::Committable;
 use crate::settings::Settings;
 use crate::shard_map::ShardMap;
 use crate::upkeep::compaction::Compaction;
@@ -54,6 +55,7 @@ impl Engine {
             reads: Reads::default(),
             intents: Vec::new(),
             valueless: ValuelessRecords::default(),
+            committable: Committable::default(),
             changes: Changes::default(),
             past: Past::new(settings.reap_after_ms),
             emptied: Emptied::default(),
@@ -101,7 +103,7 @@ impl Engine {
     /// Applies one log record, given without its values, to the index.
     fn replay(&mut self, told: &RecordOutline) {
         match &told.record {
-            OutlineRecord::Merge { keyspace, sector, key, context, kept, added } => {
+            OutlineRecord::Merge { keyspace, sector, key, context, kept, added, .. } => {
                 let shard = (*keyspace, *sector);
                 if added.is_empty() {
                     let is_forgotten = kept.is_empty() && context.is_empty();
@@ -116,7 +118,13 @@ impl Engine {
                     let sibling = stored_at(sibling, told.location);
                     let mut context = context.clone();
                     context.add(sibling.dot);
-                    return self.index.replace(spot, key, before.as_ref(), (&context, &sibling), None);
+                    return self.index.replace(
+                        spot,
+                        key,
+                        before.as_ref(),
+                        (context.entries(), &sibling),
+                        None,
+                    );
                 }
                 let held = |dot: Dot| {
                     before.as_ref().and_then(|outline| {
@@ -156,7 +164,7 @@ impl Engine {
                 *self.shelf_records.slot(shard) = Some((*record, told.location));
             }
             OutlineRecord::Settled(stretch) => self.quarantine.replay_settled(*stretch, told.location),
-            OutlineRecord::Batch { .. } => {}
+            OutlineRecord::Batch { .. } | OutlineRecord::Commit(_) => {}
         }
     }
 

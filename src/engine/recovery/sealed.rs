@@ -25,7 +25,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
             let each = &mut *self.each;
             let is_whole = index.visit(self.storage, &mut |outlines| {
                 told += outlines.len() as u64;
-                each(Replayed::Outlines(outlines));
+                each(Replayed::Outlines(start, outlines));
             })?;
             if is_whole {
                 self.found.records += told;
@@ -82,7 +82,7 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
         if unknown.is_empty() {
             return Ok(());
         }
-        let mut lost = BTreeMap::new();
+        let (mut lost, mut has_lost_commit) = (BTreeMap::new(), false);
         let mut stretches = unknown.iter().peekable();
         let is_known = match index_file::read(self.storage, segment, Planted::NONE)? {
             None => false,
@@ -92,12 +92,14 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
                     while stretches.next_if(|stretch| stretch.end <= at).is_some() {}
                     if let Some(stretch) = stretches.peek().filter(|stretch| stretch.position < end) {
                         let extent = (at, stretch.end);
+                        // The records of such a commit lie before the damage, so their shards were not noted.
+                        has_lost_commit |= matches!(outline.record, OutlineRecord::Commit(range) if range.start < stretch.position);
                         lost.extend(place_of(&outline.record).map(|shard| (shard, (extent, stretch.what))));
                     }
                 }
             })?,
         };
-        if !is_known {
+        if !is_known || has_lost_commit {
             for stretch in unknown {
                 self.damaged(segment.0, (stretch.position, stretch.end), None, stretch.what);
             }
@@ -114,7 +116,9 @@ fn place_of(record: &OutlineRecord) -> Option<(KeyspaceId, SectorId)> {
     let shard = match record {
         OutlineRecord::Merge { keyspace, sector, .. } => (*keyspace, *sector),
         OutlineRecord::Shelf(shelf) => (shelf.keyspace, shelf.sector),
-        OutlineRecord::Batch { .. } | OutlineRecord::Settled(_) => (KeyspaceId(0), NO_SECTOR),
+        OutlineRecord::Batch { .. } | OutlineRecord::Settled(_) | OutlineRecord::Commit(_) => {
+            (KeyspaceId(0), NO_SECTOR)
+        }
     };
     (shard.1 != NO_SECTOR).then_some(shard)
 }

@@ -258,7 +258,8 @@ fn highest_watermark(storage: &mut impl Storage, mut scan: Scan) -> io::Result<u
     loop {
         match scan.next(storage)? {
             Found::Record(_, Record::Batch { watermark }) => highest = highest.max(watermark),
-            Found::Record(_, Record::Merge(_) | Record::Shelf(_) | Record::Settled(_))
+            Found::Record(_, Record::Merge(_) | Record::Staged(_) | Record::Commit(_))
+            | Found::Record(_, Record::Shelf(_) | Record::Settled(_))
             | Found::Bad(_)
             | Found::Unknown(_) => {}
             Found::End => return Ok(highest),

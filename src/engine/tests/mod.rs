@@ -5,6 +5,7 @@ mod memory;
 mod model;
 mod prefixes;
 mod purge;
+mod registers;
 mod slices;
 
 use super::*;

@@ -360,7 +360,7 @@ impl Engine {
     /// that the cache misses overlap.
     fn rewrite_group(&mut self, group: &mut Vec<(u64, Record)>) {
         self.index.prefetch(group.iter().filter_map(|(_, record)| {
-            let Record::Merge(merge) = record else { return None };
+            let (Record::Merge(merge) | Record::Staged(merge)) = record else { return None };
             Some((HashedKey::new((merge.keyspace, merge.sector), &merge.key), Prefetch::Outline))
         }));
         group.drain(..).for_each(|(position, record)| self.rewrite_record(position, record));
@@ -368,7 +368,7 @@ impl Engine {
 
     fn rewrite_record(&mut self, position: u64, record: Record) {
         match record {
-            Record::Merge(merge) => self.rewrite_merge(position, merge),
+            Record::Merge(merge) | Record::Staged(merge) => self.rewrite_merge(position, merge),
             Record::Shelf(shelf) => {
                 let held = self.shelf_records.get(&(shelf.keyspace, shelf.sector));
                 if let Some(&(_, location)) = held.filter(|(_, location)| location.position == position) {
@@ -376,7 +376,7 @@ impl Engine {
                 }
             }
             Record::Settled(stretch) => self.rewrite_settled(position, stretch),
-            Record::Batch { .. } => {}
+            Record::Batch { .. } | Record::Commit(_) => {}
         }
     }
 

@@ -163,7 +163,7 @@ impl Engine {
     ) {
         self.salvage.reading = self.salvage.reading.saturating_sub(1);
         let record = result.and_then(|bytes| match read_record(&bytes, stretch.position) {
-            Ok((Record::Merge(merge), _)) => Ok(merge),
+            Ok((Record::Merge(merge) | Record::Staged(merge), _)) => Ok(merge),
             Ok(_) | Err(_) => Err(ReadFault::Damaged),
         });
         let live = self.segments.get(stretch.segment).map_or(0, |segment| segment.live);

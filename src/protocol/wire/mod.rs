@@ -82,7 +82,9 @@ pub fn tells_table(kind: u8) -> bool {
 pub use changes::{changed_table, table_sum};
 pub use frame::pack;
 pub use level::table_level;
-pub use object::{MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling};
+pub use object::{
+    HAS_EXPIRY, HAS_VALUE, MERGE, decode_dot, decode_sibling, decode_vector, encode_merge, read_sibling,
+};
 pub use revisions::client_table;
 pub use self_report::{Backlog, Condition, RedisRefusal, SelfReport, Shards};
 pub use storage_use::{KeyspaceUse, StorageUse};

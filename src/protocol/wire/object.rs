@@ -19,8 +19,10 @@ const SEQ_MAX: u64 = u64::MAX / 2;
 /// The first byte of the log record of a merge.
 pub const MERGE: u8 = 1;
 
-const HAS_VALUE: u8 = 1;
-const HAS_EXPIRY: u8 = 2;
+/// The flag of a sibling that has a value.
+pub const HAS_VALUE: u8 = 1;
+/// The flag of a sibling that has an expiry.
+pub const HAS_EXPIRY: u8 = 2;
 
 /// A dot: node, incarnation, sequence.
 #[inline]

@@ -269,7 +269,13 @@ fn json_of(segment: u64, location: Location, record: &Record) -> Value {
     object.insert("position".to_owned(), location.position.into());
     object.insert("bytes".to_owned(), location.bytes.into());
     match record {
-        Record::Merge(merge) => merge_fields(&mut object, merge),
+        Record::Merge(merge) => merge_fields(&mut object, "merge", merge),
+        Record::Staged(merge) => merge_fields(&mut object, "staged merge", merge),
+        Record::Commit(range) => {
+            object.insert("kind".to_owned(), "commit".into());
+            object.insert("from".to_owned(), range.start.into());
+            object.insert("to".to_owned(), range.end.into());
+        }
         Record::Shelf(shelf) => {
             object.insert("kind".to_owned(), "sector".into());
             place_fields(&mut object, (shelf.keyspace, shelf.sector));
@@ -300,8 +306,8 @@ fn place_fields(object: &mut Map<String, Value>, place: (KeyspaceId, SectorId)) 
     object.insert("sector".to_owned(), place.1.0.into());
 }
 
-fn merge_fields(object: &mut Map<String, Value>, merge: &MergeRecord) {
-    object.insert("kind".to_owned(), "merge".into());
+fn merge_fields(object: &mut Map<String, Value>, kind: &str, merge: &MergeRecord) {
+    object.insert("kind".to_owned(), kind.into());
     place_fields(object, (merge.keyspace, merge.sector));
     json_bytes(object, "key", &merge.key);
     let entries = merge.context.entries().iter();

@@ -11,17 +11,19 @@
 //!
 //! Each snapshot is also opened with its newest segment deleted. Either these properties hold or the loss is detected.
 
+mod frames;
 mod watched;
 
 use crate::insist;
 use bytes::Bytes;
+use frames::{Held, STRONG_KEYS, STRONG_PLACES};
 use gtstore_engine::testing::{Rng, SimDisk, carry_out_read};
 use gtstore_engine::{
     Damage, DiskEvent, DiskRequest, Engine, EngineSettings, Fetched, FileName, Loaded, LogWriter, Storage,
     Ticket,
 };
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::Durability;
+use gtstore_protocol::ring::{Durability, Level};
 use gtstore_protocol::types::{
     Actor, Dot, Incarnation, Instant, Key, KeyspaceId, NodeId, Now, SectorId, Shard, Stamp, WallMs,
 };
@@ -111,6 +113,7 @@ struct Run {
     histories: BTreeMap<Name, Vec<State>>,
     /// Segments that compaction has removed.
     compacted: usize,
+    held: Vec<Held>,
 }
 
 /// Runs one seed.
@@ -160,7 +163,8 @@ impl Run {
         plain.make_room(if settings.seed.is_multiple_of(3) { 0 } else { ROOM_BYTES });
         let mut disk = Watched::new(plain, keep_one_in, rng.any());
         let opened = Engine::open(&mut disk, engine_settings(settings.planted));
-        let (engine, _) = opened.map_err(|error| error.to_string())?;
+        let (mut engine, _) = opened.map_err(|error| error.to_string())?;
+        engine.raise_level(Level::NEWEST);
         Ok(Self {
             planted: settings.planted,
             rng,
@@ -174,16 +178,18 @@ impl Run {
             clock_us: 0,
             histories: BTreeMap::new(),
             compacted: 0,
+            held: Vec::new(),
         })
     }
 
     fn turn(&mut self) -> Result<(), String> {
         self.clock_us += self.rng.below(200_000);
         for _ in 0..self.rng.below(4) {
-            match self.rng.below(20) {
-                0 => self.drop_place(),
+            match self.rng.below(26) {
+                0 if self.rng.once_in(12) => self.drop_shard(PLACES[1]),
                 11 => self.forget()?,
-                1..=10 => self.read_back()?,
+                0..=10 => self.read_back()?,
+                20.. => self.advance_frames(),
                 _ => self.write(),
             }
         }
@@ -198,7 +204,7 @@ impl Run {
 
     /// Applies a put, a delete or a replica's copy to one key.
     fn write(&mut self) {
-        let (place, key) = self.any_key();
+        let (place, key) = self.eventual_key();
         let mut object = self.present(place, key).unwrap_or_default();
         let keeps_all = self.rng.once_in(4);
         self.seq += 1;
@@ -233,6 +239,13 @@ impl Run {
     }
 
     fn any_key(&mut self) -> Name {
+        match self.rng.once_in(3) {
+            true => (STRONG_PLACES[self.rng.index(STRONG_PLACES.len())], self.rng.below(STRONG_KEYS)),
+            false => self.eventual_key(),
+        }
+    }
+
+    fn eventual_key(&mut self) -> Name {
         (PLACES[self.rng.index(PLACES.len())], self.rng.below(KEYS))
     }
 
@@ -250,11 +263,7 @@ impl Run {
         self.histories.get(&(place, key))?.last()?.object.clone()
     }
 
-    fn drop_place(&mut self) {
-        if !self.rng.once_in(12) {
-            return;
-        }
-        let place = (KeyspaceId(0), SectorId(7));
+    fn drop_shard(&mut self, place: Shard) {
         self.engine.drop_shelf(place);
         let ticket = Ticket(self.engine.last_request().0 + 1);
         self.moment += 1;
@@ -357,6 +366,7 @@ impl Run {
         self.writer = LogWriter::new(self.planted);
         let opened = Engine::open(&mut self.disk, engine_settings(self.planted));
         (self.engine, _) = opened.map_err(|error| format!("a clean restart failed: {error}"))?;
+        self.engine.raise_level(Level::NEWEST);
         Ok(())
     }
 

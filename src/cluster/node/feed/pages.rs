@@ -69,8 +69,7 @@ impl Pages {
         if self.lives.last() != Some(&life) {
             self.lives.push(life);
         }
-        // Use the durable position, since later positions are used again after a crash.
-        Bookmark { life, number: engine.next_name(), log: engine.durable_position() }
+        Bookmark { life, number: engine.next_name(), log: engine.next_trace() }
     }
 
     /// Whether a watch can resume from a bookmark that this node gave out before its restart. The log must have every

@@ -1,40 +1,27 @@
-//! The frames that this node holds: logged whole, until a majority has merged them or they can never be chosen.
+//! The frames that this node holds, until a majority has merged them or they can never be chosen.
 //!
-//! They are kept in memory. On the disk each has a numbered slot on a shelf of its own, in chunks that fit a record:
-//!
-//! ```text
-//! key | slot u32 | chunk u8 |      stamp | the frame's length |      value | its bytes from chunk * CHUNK_BYTES on |
-//! ```
-//! Slots are used again, because the log remembers each key that it was told to forget.
+//! They are kept in memory. [`frame_log`](super::frame_log) has the way in which they are logged.
 
 use super::Replica;
+use super::frame_log::{self, FRAME_SHELF, Logged};
 use crate::base::Base;
 use crate::invariants::ensure;
 use crate::limits::{FRAME_OVERDUE_MS, FRAMES_REPLY_BYTES};
-use bytes::Bytes;
-use gtstore_engine::{
-    Engine, Fetched, HashedKey, Loaded, ReadDone, ReadRequest, Storage, Ticket, read_stretch,
-};
+use gtstore_engine::{Engine, Staged, Storage, Ticket};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
-use gtstore_protocol::types::{Ballot, Instant, Key, KeyspaceId, SectorId, Shard, Stamp};
-use gtstore_protocol::version::{Content, Few, Object, Sibling};
+use gtstore_protocol::types::{Ballot, Instant, KeyspaceId, SectorId, Shard, Stamp};
 use gtstore_protocol::wire::peer::{Entry, Frame, FrameId, PeerReply};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
-
-/// The pseudo-shard in which the engine stores held frames (logged multi-key proposals). No keyspace and no hints use
-/// this number.
-pub const FRAME_SHELF: Shard = (KeyspaceId(0xe000), SectorId(0));
-/// The size of a chunk. It is part of the log's format, because a frame's chunks are removed by their number.
-const CHUNK_BYTES: usize = (2 << 20) + (64 << 10);
-/// The version of every chunk. One suffices, because a chunk is removed before its key is written again.
-const VERSION: Ballot = Ballot(1);
 
 #[derive(Debug, Default)]
 pub struct Frames {
     held: BTreeMap<(KeyspaceId, FrameId), Held>,
     /// The free slots. With the slots of the held frames they are all numbers from 0 up to the highest in use so far.
     free: Vec<u32>,
+    /// The staged records of the oldest frame that has any, or of an earlier one.
+    oldest_staged: Option<Staged>,
     /// Whether some frames could not be read from the log at the start.
     pub(super) are_lost: bool,
     /// The number of frames that this node has held since it started.
@@ -44,7 +31,7 @@ pub struct Frames {
 #[derive(Debug)]
 struct Held {
     frame: Frame,
-    slot: u32,
+    logged: Logged,
     is_merged: bool,
     /// When the frame arrived, or when its leader was last reminded of it.
     since: Instant,
@@ -52,16 +39,9 @@ struct Held {
     ballots: OnceCell<Vec<(SectorId, Ballot)>>,
 }
 
-/// A piece of a frame, as it is read from the log.
-struct Chunk {
-    /// The bytes of the whole frame.
-    frame_length: u64,
-    bytes: Bytes,
-}
-
 impl Held {
-    fn new(frame: Frame, slot: u32, since: Instant) -> Self {
-        Self { frame, slot, is_merged: false, since, ballots: OnceCell::new() }
+    fn new(frame: Frame, logged: Logged, since: Instant) -> Self {
+        Self { frame, logged, is_merged: false, since, ballots: OnceCell::new() }
     }
 
     fn ballots(&self) -> &[(SectorId, Ballot)] {
@@ -74,30 +54,16 @@ impl Held {
 }
 
 impl Frames {
-    /// Reads the frames of a recovered log. A frame that lacks a chunk was never voted for, or was being dropped.
+    /// Reads the frames of a recovered log.
     pub(super) fn read(engine: &mut Engine, storage: &mut impl Storage) -> Self {
-        let (mut frames, mut chunks) = (Self::default(), BTreeMap::new());
-        for (name, outline) in engine.walk(FRAME_SHELF, None).collect::<Vec<_>>() {
-            let chunk = read_chunk(&name, engine, storage);
-            frames.are_lost |= chunk.is_none();
-            let Stamp(frame_length) = outline.highest_stamp();
-            chunks.insert(name, Chunk { frame_length, bytes: chunk.unwrap_or_default() });
+        let (found, are_lost) = frame_log::read_all(engine, storage);
+        let mut frames = Self { are_lost, ..Self::default() };
+        for (frame, logged) in found {
+            frames.held.insert((frame.keyspace, frame.id()), Held::new(frame, logged, Instant(0)));
         }
-        let chunks: Vec<_> = chunks.into_iter().collect();
-        for of_slot in chunks.chunk_by(|a, b| a.0.first_chunk::<4>() == b.0.first_chunk()) {
-            let bytes: Bytes = of_slot.iter().flat_map(|(_, chunk)| &chunk.bytes).copied().collect();
-            let (name, first) = &of_slot[0];
-            let whole = Some(bytes).filter(|bytes| bytes.len() as u64 == first.frame_length);
-            match whole.and_then(|bytes| Frame::decode(bytes).ok()).zip(name.first_chunk()) {
-                Some((frame, &slot)) => {
-                    let held = Held::new(frame, u32::from_be_bytes(slot), Instant(0));
-                    frames.held.insert((held.frame.keyspace, held.frame.id()), held);
-                }
-                None if frames.are_lost => {}
-                None => of_slot.iter().for_each(|(name, _)| forget_chunk(name, engine)),
-            }
-        }
-        let mut used: Vec<u32> = frames.held.values().map(|held| held.slot).collect();
+        frames.oldest_staged =
+            frames.held.values().filter_map(|held| held.logged.staged).min_by_key(|it| it.start);
+        let mut used: Vec<u32> = frames.held.values().map(|held| held.logged.slot).collect();
         used.sort_unstable();
         frames.free =
             (0..used.last().copied().unwrap_or(0)).filter(|slot| used.binary_search(slot).is_err()).collect();
@@ -157,16 +123,17 @@ impl Frames {
         PeerReply::Frames { frames, has_more: wanted.next().is_some() }
     }
 
-    /// Returns a frame whose registers are about to be stored. If all of them are (`is_whole`), it counts as merged.
+    /// Returns a frame whose registers are about to be stored, with their staged records. If all of them are stored
+    /// (`is_whole`), it counts as merged.
     pub(super) fn take_to_merge(
         &mut self,
         keyspace: KeyspaceId,
         id: FrameId,
         is_whole: bool,
-    ) -> Option<Frame> {
+    ) -> Option<(Frame, Option<Staged>)> {
         let held = self.held.get_mut(&(keyspace, id))?;
         held.is_merged |= is_whole;
-        Some(held.frame.clone())
+        Some((held.frame.clone(), held.logged.staged))
     }
 
     /// Checks that each slot is either free or has one frame. Two frames in a slot would overwrite each other's chunks.
@@ -175,7 +142,7 @@ impl Frames {
             return Ok(());
         }
         let mut slots: Vec<u32> =
-            self.held.values().map(|held| held.slot).chain(self.free.iter().copied()).collect();
+            self.held.values().map(|held| held.logged.slot).chain(self.free.iter().copied()).collect();
         slots.sort_unstable();
         ensure!(slots.iter().zip(0..).all(|(&slot, at)| slot == at), "the slots of frames are {slots:?}");
         Ok(())
@@ -188,10 +155,11 @@ impl Frames {
 }
 
 impl Replica {
-    /// Logs a frame, unless it is held already.
+    /// Logs a frame, unless it is held already. If `stages` is set, a `Merge` is expected to follow.
     pub(super) fn hold_frame(
         &mut self,
         frame: &Frame,
+        stages: bool,
         durability: Durability,
         now: Instant,
     ) -> Option<Ticket> {
@@ -201,30 +169,37 @@ impl Replica {
         }
         frames.arrivals += 1;
         let slot = frames.free.pop().unwrap_or(frames.held.len() as u32);
-        frames.held.insert(name, Held::new(frame.clone(), slot, now));
-        engine.tap(frame.entries().map(|Entry { sector, key, envelope, .. }| {
-            ((frame.keyspace, sector), key, envelope.map_or(Stamp(0), |envelope| envelope.stamp))
-        }));
-        let (dot, stamp, mut ticket) = (VERSION.dot(), Stamp(frame.bytes().len() as u64), None);
-        for (chunk, at) in frame.bytes().chunks(CHUNK_BYTES).zip(0..) {
-            let (name, sibling) =
-                (name_of(slot, at), Sibling { dot, stamp, expiry: None, content: Some(chunk) });
-            let (key, object) = (
-                HashedKey::new(FRAME_SHELF, &name),
-                Object::from_sorted(dot.into(), Few::from_buf([sibling])),
-            );
-            ticket = Some(engine.merge_found((key, &engine.find(key)), &object, None, durability).ticket);
+        tap(frame, engine);
+        let (logged, ticket) = frame_log::write(frame, slot, stages, durability, engine);
+        frames.held.insert(name, Held::new(frame.clone(), logged, now));
+        frames.oldest_staged = frames.oldest_staged.or(logged.staged);
+        Some(ticket)
+    }
+
+    /// Logs those frames whole whose staged records are in a sealed segment, which compaction may now remove. That
+    /// needs no sync, because the log is synced before a segment is removed.
+    pub(super) fn keep_staged_frames(&mut self) {
+        let Self { frames, engine, planted, .. } = self;
+        if !frames.oldest_staged.is_some_and(|it| engine.is_sealed_in(it))
+            || planted.is(Mutant::LeaveStagedFrame)
+        {
+            return;
         }
-        ticket
+        for Held { frame, logged, .. } in frames.held.values_mut() {
+            if logged.staged.is_some_and(|staged| engine.is_sealed_in(staged)) {
+                tap(frame, engine);
+                *logged = frame_log::write_again(frame, *logged, engine);
+            }
+        }
+        frames.oldest_staged =
+            frames.held.values().filter_map(|held| held.logged.staged).min_by_key(|it| it.start);
     }
 
     /// Drops a logged proposal. That needs no sync: if it comes back after a crash, a leader only finishes it again.
     pub fn drop_frame(&mut self, keyspace: KeyspaceId, id: FrameId) {
-        let Some(Held { frame, slot, .. }) = self.frames.held.remove(&(keyspace, id)) else { return };
-        for at in 0..frame.bytes().len().div_ceil(CHUNK_BYTES) {
-            forget_chunk(&Key::copy_from_slice(&name_of(slot, at as u8)), &mut self.engine);
-        }
-        self.frames.free.push(slot);
+        let Some(Held { frame, logged, .. }) = self.frames.held.remove(&(keyspace, id)) else { return };
+        frame_log::forget(&frame, logged, &mut self.engine);
+        self.frames.free.push(logged.slot);
     }
 
     /// Drops the frames that have keys of a shard under a ballot up to `settled`.
@@ -262,28 +237,11 @@ impl Replica {
     }
 }
 
-fn name_of(slot: u32, chunk: u8) -> [u8; 5] {
-    let [a, b, c, d] = slot.to_be_bytes();
-    [a, b, c, d, chunk]
-}
-
-fn forget_chunk(name: &Key, engine: &mut Engine) {
-    engine.forget(FRAME_SHELF, name, &VERSION.dot().into(), Durability::Os);
-}
-
-/// Reads a chunk with blocking I/O, which is allowed only while the node starts.
-fn read_chunk(name: &[u8], engine: &mut Engine, storage: &mut impl Storage) -> Option<Bytes> {
-    match engine.read(FRAME_SHELF, name, |_| true, &Loaded::new()) {
-        Fetched::Whole(object) => match &object.winner()?.content {
-            Content::Value(bytes) => Some(bytes.clone()),
-            Content::Tombstone => None,
-        },
-        Fetched::OnDisk(_) => {
-            let ReadRequest::Value(stretch) = engine.take_reads().last()? else { return None };
-            engine.on_read(ReadDone { id: stretch.id, result: read_stretch(storage, &stretch) })?.1.ok()
-        }
-        Fetched::Absent | Fetched::Unreadable => None,
-    }
+/// Shows the keys of a frame that is being logged to an erasure that is watching.
+fn tap(frame: &Frame, engine: &mut Engine) {
+    engine.tap(frame.entries().map(|Entry { sector, key, envelope, .. }| {
+        ((frame.keyspace, sector), key, envelope.map_or(Stamp(0), |envelope| envelope.stamp))
+    }));
 }
 
 #[cfg(test)]
@@ -296,7 +254,10 @@ mod tests {
     fn a_slot_that_is_both_free_and_used_breaks_an_invariant() {
         let frame = FrameWriter::new(KeyspaceId::FIRST_STRONG, Epoch(1), 0).finish();
         let mut frames = Frames::default();
-        frames.held.insert((frame.keyspace, frame.id()), Held::new(frame, 0, Instant(0)));
+        frames.held.insert(
+            (frame.keyspace, frame.id()),
+            Held::new(frame, Logged { slot: 0, staged: None }, Instant(0)),
+        );
         assert_eq!(frames.check_invariants(), Ok(()));
         frames.free.push(0);
         assert_eq!(frames.check_invariants().unwrap_err(), "the slots of frames are [0, 0]");

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`store`], [`read`] | serving a peer's writes and reads |
 //! | [`vote`] | promises, registers and checkpoints of strong shards |
-//! | [`frames`] | the frames of strong keyspaces that are held here |
+//! | [`frames`], [`frame_log`] | the frames of strong keyspaces that are held here; how they are logged |
 //! | [`sync_gate`] | acknowledgements that wait for the disk |
 //! | [`recent`] | the names of recent writes, so that a retry is applied once |
 //! | [`hints`], [`ledger`] | writes kept for absent owners |
@@ -18,6 +18,7 @@
 mod durability;
 mod excluded;
 mod fences;
+mod frame_log;
 mod frames;
 mod hints;
 mod ledger;
@@ -33,7 +34,7 @@ mod trust;
 mod vote;
 
 pub use fences::fence_fault;
-pub use frames::FRAME_SHELF;
+pub use frame_log::FRAME_SHELF;
 pub use hints::{FIRST_SHELF, HintKind, is_accounted_for, kind_of, split_name};
 pub use ledger::Owed;
 use raise::Joined;
@@ -220,6 +221,7 @@ impl Replica {
 
     /// Lets the engine do its background work, and hands the turn's records to the disk as one write.
     pub fn end_turn(&mut self, base: &mut Base) {
+        self.keep_staged_frames();
         self.engine.work(base.now);
         base.out.extend(self.engine.take_batch().map(Output::Disk));
         base.out.extend(self.engine.take_requests().map(Output::Disk));

@@ -9,17 +9,16 @@ use super::Replica;
 use crate::base::{Base, Requester};
 use crate::invariants::ensure;
 use crate::view::View;
-use gtstore_engine::{HashedKey, Outline, Prefetch, Ticket, Votes};
-use gtstore_protocol::limits::{PREFETCHED_KEYS, REAPED_AT_ONCE, SECTORS_MAX};
+use gtstore_engine::{Outline, Staged, Ticket, Votes};
+use gtstore_protocol::limits::{REAPED_AT_ONCE, SECTORS_MAX};
 use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Ballot, Epoch, Key, KeyspaceId, Room, SectorId, Shard};
-use gtstore_protocol::version::{Few, Object, Sibling};
+use gtstore_protocol::version::Object;
 use gtstore_protocol::wire::peer::{
-    Accepted, Envelope, Frame, Led, Motion, PeerReply, Place, Proposal, Refusal, Report, Vote, Voting,
+    Accepted, Frame, Led, Motion, PeerReply, Place, Proposal, Refusal, Report, Vote, Voting,
 };
-use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -195,18 +194,20 @@ impl Replica {
         }
         self.voter.voted_in.insert(keyspace);
         match motion {
-            Motion::Accept(frame) | Motion::Learn(frame) => self.accept(frame, &agreed, durability),
+            Motion::Accept(frame) | Motion::Learn(frame) => self.accept(frame, None, &agreed, durability),
             Motion::Hold(frame) | Motion::Adopt(frame) => {
-                if let Some(ticket) = self.hold_frame(frame, durability, base.now.mono) {
+                // A frame that a new leader has adopted is merged by a `Learn`, which logs its registers itself.
+                let stages = matches!(motion, Motion::Hold(_));
+                if let Some(ticket) = self.hold_frame(frame, stages, durability, base.now.mono) {
                     self.voter.note(ticket, durability);
                 }
                 if self.planted.is(Mutant::MergeAtHold) {
-                    self.accept(frame, &agreed, durability);
+                    self.accept(frame, None, &agreed, durability);
                 }
             }
             &Motion::Merge(id) => match self.frames.take_to_merge(keyspace, id, agreed.count == shards.len())
             {
-                Some(frame) => self.accept(&frame, &agreed, durability),
+                Some((frame, staged)) => self.accept(&frame, staged, &agreed, durability),
                 None => {
                     let votes =
                         std::iter::once(&mut voting.vote).chain(voting.except.iter_mut().map(|it| &mut it.1));
@@ -392,47 +393,16 @@ impl Replica {
         Ok(Vote::Agreed { is_learner: is_learner && !self.planted.is(Mutant::LearnerVotes), report })
     }
 
-    /// Stores a frame's registers in these sectors.
-    fn accept(&mut self, frame: &Frame, sectors: &Sectors, durability: Durability) {
-        let mut entries =
-            frame.entries().filter(|entry| sectors.contains(entry.sector)).filter_map(|entry| {
-                Some((
-                    HashedKey::new((frame.keyspace, entry.sector), entry.key),
-                    entry.ballot,
-                    entry.envelope?,
-                ))
-            });
-        let mut group = SmallVec::<[_; PREFETCHED_KEYS]>::new();
-        loop {
-            group.extend(entries.by_ref().take(PREFETCHED_KEYS));
-            if group.is_empty() {
-                return;
-            }
-            self.engine.prefetch(group.iter().map(|&(key, ..)| (key, Prefetch::Leaf)));
-            for (key, ballot, envelope) in group.drain(..) {
-                self.accept_register(key, ballot, envelope, durability);
-            }
-        }
-    }
-
-    #[inline]
-    fn accept_register(
-        &mut self,
-        key: HashedKey<'_>,
-        ballot: Ballot,
-        envelope: Envelope<'_>,
-        durability: Durability,
-    ) {
-        let Votes { promised, floor, .. } = self.engine.votes(key.shard);
-        if ballot.term() > promised || (ballot <= floor && !self.planted.is(Mutant::MergeBelowFloor)) {
-            return;
-        }
-        let Envelope { stamp, expiry, bytes } = envelope;
-        let sibling = Sibling { dot: ballot.dot(), stamp, expiry, content: Some(bytes) };
-        let object = Object::from_sorted(ballot.dot().into(), Few::from_buf([sibling]));
-        let merged = self.engine.merge_found((key, &self.engine.find(key)), &object, None, durability);
-        if merged.changed {
-            self.voter.note(merged.ticket, durability);
+    /// Stores a frame's registers in these sectors. `staged` has their records, if they were logged with the frame.
+    fn accept(&mut self, frame: &Frame, staged: Option<Staged>, sectors: &Sectors, durability: Durability) {
+        let ignores_floor = self.planted.is(Mutant::MergeBelowFloor);
+        let takes = |sector, ballot: Ballot, votes: &Votes| {
+            sectors.contains(sector)
+                && ballot.term() <= votes.promised
+                && (ballot > votes.floor || ignores_floor)
+        };
+        if let Some(ticket) = self.engine.store_registers(frame, staged, durability, takes) {
+            self.voter.note(ticket, durability);
         }
     }
 

@@ -54,7 +54,7 @@ type Label = (Kind, u32, u32);
 
 pub(super) struct Host {
     pub(super) node: Node,
-    disk: SimDisk,
+    pub(super) disk: SimDisk,
     writer: LogWriter,
     boot_id: u64,
     /// Whether the host's disk takes writes, but completes no sync.

@@ -211,7 +211,7 @@ impl Cache {
         };
         old.copy_from_slice(value);
         Header { owner, bits: value.len() as u16 | TOUCHED }.write(bytes, offset);
-        *newest = position;
+        *newest = position.max(*newest);
         true
     }
 

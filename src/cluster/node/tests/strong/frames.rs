@@ -6,7 +6,9 @@ use crate::io::Input;
 use crate::limits::{FRAME_OVERDUE_MS, SETTLED_BYTES_AT_ONCE, STRONG_SWEEP_PASS_MS};
 use crate::replica::FRAME_SHELF;
 use crate::tests::cluster::KEYSPACE;
+use gtstore_engine::FileName;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{KeyspaceId, RequestId, SectorId};
 use gtstore_protocol::wire::client::erasure::{Ask, Part, State};
 use gtstore_protocol::wire::client::{ClientReply, Comparison, Op, TransactionCall};
@@ -209,6 +211,38 @@ fn a_frame_of_several_records_outlasts_a_power_cut() {
     cluster.cut_power(3);
     cluster.connect(&[2, 3]);
     assert_eq!(keys.map(|key| cluster.get_of(2, key.as_bytes()).ends_with(".a")), [true; 3]);
+}
+
+#[test]
+fn a_frame_is_logged_once_from_level_11_on() {
+    for (level, times) in [(Level::TEN, 2), (Level::ELEVEN, 1)] {
+        let mut cluster = Cluster::at_level(level, Planted::NONE);
+        cluster.ask(1, &TransactionCall::Run(of([Op::put("x", "a")])));
+        cluster.pass(20);
+        let before = cluster.node(2).engine().log_end();
+        cluster.ask(1, &TransactionCall::Run(of(["x", "y"].map(|key| Op::put(key, vec![b'.'; 5000])))));
+        cluster.pass(20);
+        assert!(!cluster.holds_frames(2));
+        assert_eq!((cluster.node(2).engine().log_end() - before) / 10_000, times);
+    }
+}
+
+#[test]
+fn a_frame_outlasts_the_segment_in_which_it_was_staged() {
+    shows(Mutant::LeaveStagedFrame, ["a", "a"], ["failed", "failed"], |planted| {
+        let mut cluster = Cluster::with_unmerged_pair(planted);
+        for _ in 0..12 {
+            let put = cluster.command(Condition::Always, Action::Put(vec![b'.'; 30_000].into()));
+            let id = cluster.begin_of(1, b"third", &put);
+            assert_eq!(cluster.answer(id), "applied");
+            cluster.pass(60);
+        }
+        assert_eq!(cluster.host(3).disk.length(FileName::Segment(0)), None, "it has not been compacted");
+        cluster.connect(&[]);
+        cluster.cut_power(3);
+        cluster.connect(&[2, 3]);
+        cluster.get_pair(2)
+    });
 }
 
 #[test]
