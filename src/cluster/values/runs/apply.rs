@@ -555,7 +555,8 @@ fn listings_of(calls: &[Call]) -> Listings {
 
 /// Whether a reply is the error of a size limit that is higher when the command is run again as a long step.
 #[inline]
-fn is_about_size(reply: &Reply) -> bool {
+#[must_use]
+pub fn is_about_size(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(_))
         && (is_over_budget(reply) || [TOO_LARGE, TOO_MUCH_WRITTEN, reply_too_large()].contains(reply))
 }

@@ -44,6 +44,8 @@ pub(super) struct Entry {
     pub(super) writes: bool,
     pub(super) grows: bool,
     pub(super) needs_time: bool,
+    /// Whether a limit has refused the command when it was sent alone.
+    pub(super) needs_batch: bool,
 }
 
 /// The conditions that decide whether a command can be sent in a batch with others.
@@ -100,7 +102,7 @@ impl Commands {
         }
         let (name, writes) = (verb.name(), verb.access() != KeyAccess::Read);
         let grows = writes && verb != Verb::Del;
-        self.entries.push(Entry { name, end: self.end(), key_bytes, writes, grows, needs_time: false });
+        self.entries.push(Entry { key_bytes, writes, grows, ..self.blank(name) });
         Some(name)
     }
 
@@ -238,6 +240,24 @@ impl Commands {
         self.call_at(0)
     }
 
+    /// The first command, if it may go straight to its key when no other shares its batch: a small write to one key
+    /// with a short reply.
+    #[must_use]
+    pub fn lone_call(&self) -> Option<Call> {
+        let (entry, start) = (self.entries.get(self.first)?, self.start());
+        let is_small = entry.end.1 - start.1 == 1 && entry.end.0 - start.0 < REDIS_LARGE_SET_BYTES;
+        let has_short_reply = |call: &Call| match call.spec.flags.has(Flags::SET) {
+            true => !call.args.iter().skip(3).any(|word| word.eq_ignore_ascii_case(b"get")),
+            false => call.spec.flags.has(Flags::SHORT_REPLY),
+        };
+        (is_small && entry.writes && !entry.needs_batch).then(|| self.first_call())?.filter(has_short_reply)
+    }
+
+    /// Makes the first command go in a batch even if it is alone.
+    pub fn keep_in_batch(&mut self) {
+        self.entries.iter_mut().skip(self.first).take(1).for_each(|entry| entry.needs_batch = true);
+    }
+
     /// The command at index `count` among those that are not done; `None` if that is a MULTI or a waiter's pop.
     #[must_use]
     pub fn call_at(&self, count: usize) -> Option<Call> {
@@ -299,8 +319,17 @@ impl Commands {
         (self.bytes.len(), self.slots.len())
     }
 
+    #[inline]
     fn blank(&self, name: &'static str) -> Entry {
-        Entry { name, end: self.end(), key_bytes: 0, writes: false, grows: false, needs_time: false }
+        Entry {
+            name,
+            end: self.end(),
+            key_bytes: 0,
+            writes: false,
+            grows: false,
+            needs_time: false,
+            needs_batch: false,
+        }
     }
 
     fn put_call(&mut self, call: &Call, listings: &[u8], entry: &mut Entry) {

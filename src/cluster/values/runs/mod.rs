@@ -28,7 +28,7 @@ mod scatter;
 #[cfg(test)]
 mod tests;
 
-pub use apply::Ran;
+pub use apply::{Ran, is_about_size};
 pub use commands::{Commands, Draft, Run, Terms};
 pub use decode::{Batch, BatchKey, KeyAccess};
 pub use others::Outside;

@@ -200,6 +200,8 @@ impl Flags {
     pub const GET: Self = Self(1 << 9);
     /// The command is SET, whose options decide whether it overwrites. Without options it can be sent as a native put.
     pub const SET: Self = Self(1 << 10);
+    /// The command is a write whose reply has no stored value, so that its key can keep the reply for a retry.
+    pub const SHORT_REPLY: Self = Self(1 << 16);
     /// The command may carry a password.
     pub const SECRET: Self = Self(1 << 11);
     /// The command may go through the whole cluster table, a sector's keys or all sessions, and so is expensive.

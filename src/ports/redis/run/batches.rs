@@ -8,13 +8,14 @@
 //! ```
 //! Each group of a keyspace has one open batch of writes and one of reads. An open batch is due when none of its kind
 //! is in flight, so each round trip collects the next batch. It is also due when the last batch has been in flight for
-//! [`REDIS_BATCH_WAIT_MS`].
+//! [`REDIS_BATCH_WAIT_MS`]. A batch of one write is sent in a [cheaper form](super::lone).
 
 use super::ask::Ask;
 use super::errors::{REPLY_LOST, UNEXPECTED, refusal};
 use super::flights::{Flights, Owner};
 use super::invariants::ensure;
 use super::io::{Database, JobId, Local, Replies, id_of};
+use super::lone;
 use super::scatters::{PartId, Scatters, Split};
 use crate::limits::REDIS_BATCH_WAIT_MS;
 use bytes::Bytes;
@@ -60,6 +61,8 @@ struct BatchedRun {
 struct SentBatch {
     route: Route,
     runs: Vec<BatchedRun>,
+    /// Whether its only command has gone straight to its key.
+    is_lone: bool,
 }
 
 /// One connection's commands after their batch has ended, or after they were found unfit for a batch.
@@ -145,7 +148,14 @@ impl Batches {
 
     /// Takes the leader's answer to a batch.
     pub(super) fn answer(&mut self, batch_id: usize, result: &DataResult) {
-        let runs = self.take_sent(batch_id);
+        let SentBatch { mut runs, is_lone, .. } = self.take_sent(batch_id);
+        if let Some(BatchedRun { mut submission, .. }) = runs.pop_if(|_| is_lone) {
+            let Some(reply) = lone::reply(result) else {
+                submission.commands.keep_in_batch();
+                return self.arrived.push(submission);
+            };
+            return self.end(submission, Some(Replies::Same(1, reply)));
+        }
         let KeyResult::Redis(replies) = KeyResult::of(result) else { return self.fail(runs, &UNEXPECTED) };
         let (encoded, count) = (replies.encoded(), runs.len());
         let batch_bytes = encoded.len();
@@ -188,7 +198,7 @@ impl Batches {
 
     /// Takes the final refusal of a batch.
     pub(super) fn refuse(&mut self, batch_id: usize, reason: Rejection) {
-        let runs = self.take_sent(batch_id);
+        let SentBatch { runs, .. } = self.take_sent(batch_id);
         match reason {
             // These refusals may not apply to every command of the batch, so each is retried as a task of its own. A
             // full disk still allows reads and pops. The limit on values applies to each command separately. A lost
@@ -236,7 +246,7 @@ impl Batches {
                 flights_of[id] += 1;
             }
         }
-        for (id, SentBatch { route, runs }) in &self.in_flight {
+        for (id, SentBatch { route, runs, .. }) in &self.in_flight {
             ensure!(flights_of[id] == 1, "batch {id} has {} flights", flights_of[id]);
             ensure!(!runs.is_empty(), "batch {id} has no runs");
             ensure!(self.routes.contains_key(route), "batch {id} is in flight, and {route:?} has no queue");
@@ -291,16 +301,16 @@ impl Batches {
         }
     }
 
-    /// Removes a batch that is no longer in flight, and returns the connections' commands that were in it.
-    fn take_sent(&mut self, batch_id: usize) -> Vec<BatchedRun> {
-        let SentBatch { route, runs } = self.in_flight.remove(batch_id);
+    /// Removes a batch that is no longer in flight.
+    fn take_sent(&mut self, batch_id: usize) -> SentBatch {
+        let sent @ SentBatch { route, .. } = self.in_flight.remove(batch_id);
         if let Some(queue) = self.routes.get_mut(&route) {
             queue.in_flight -= 1;
             if queue.in_flight == 0 && queue.runs.is_empty() {
                 self.routes.remove(&route);
             }
         }
-        runs
+        sent
     }
 
     fn fail(&mut self, runs: Vec<BatchedRun>, error: &Reply) {
@@ -317,13 +327,18 @@ impl Batches {
 impl Queue {
     /// Sends the open batch, unless it is empty.
     fn send(&mut self, route: Route, in_flight: &mut Slab<SentBatch>, cx: &mut SendContext<'_>) {
-        let Some(BatchedRun { submission: first, .. }) = self.runs.first() else { return };
-        let (batch_id, local) = (in_flight.vacant_key(), cx.local);
-        let sectors = local.table.map_or(1, |table| table.sectors.len());
-        let key = address(route.group, sectors, id_of(local.node), batch_id as u32);
-        let batch = std::mem::take(&mut self.draft).seal(cx.random.draw());
-        cx.flights.start(Ask::reserved(&first.database, &key, batch), Owner::Batch(batch_id));
-        in_flight.insert(SentBatch { route, runs: std::mem::take(&mut self.runs) });
+        let [BatchedRun { submission: first, count }, others @ ..] = &self.runs[..] else { return };
+        let (batch_id, local, seed) = (in_flight.vacant_key(), cx.local, cx.random.draw());
+        let (draft, is_alone) = (std::mem::take(&mut self.draft), *count == 1 && others.is_empty());
+        let lone = is_alone.then(|| lone::ask(&first.database, &first.commands, seed)).flatten();
+        let is_lone = lone.is_some();
+        let ask = lone.unwrap_or_else(|| {
+            let sectors = local.table.map_or(1, |table| table.sectors.len());
+            let key = address(route.group, sectors, id_of(local.node), batch_id as u32);
+            Ask::reserved(&first.database, &key, draft.seal(seed))
+        });
+        cx.flights.start(ask, Owner::Batch(batch_id));
+        in_flight.insert(SentBatch { route, runs: std::mem::take(&mut self.runs), is_lone });
         self.in_flight += 1;
         self.wait_until = local.now.mono.after_ms(REDIS_BATCH_WAIT_MS);
     }

@@ -307,7 +307,8 @@ impl Flights {
         };
         // A key remembers only the latest write of each client id, so concurrent writes need different ids. Batches can
         // share one id, because no two batches in flight are sent to the same key.
-        let slot = if matches!(flight.owner, Owner::Batch(_)) { 0 } else { 1 + at };
+        let is_batch = matches!((flight.owner, what), (Owner::Batch(_), What::Reserved { .. }));
+        let slot = if is_batch { 0 } else { 1 + at };
         let time = local.time.filter(|_| flight.attempts.is_strong).unwrap_or(local.now.wall);
         let write = self.client.write(&mut flight.attempts, slot, time, content, context, ttl_ms);
         Some((id, DataRequest::Put { terms, write }))

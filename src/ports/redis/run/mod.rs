@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `io` | jobs and their results |
 //! | `batches` | the runs that wait for a batch, and those in flight |
+//! | `lone` | a write that is alone in its batch |
 //! | `scatters` | a pipeline's reads that go to several groups at once |
 //! | `ask`, `flights` | requests to the node; those in flight or paused |
 //! | `task`, `queues` | what all tasks use: their interface, and the queue at each key |
@@ -43,6 +44,7 @@ mod invariants;
 mod io;
 mod listed;
 mod listing;
+mod lone;
 mod look;
 mod multi;
 mod plain;

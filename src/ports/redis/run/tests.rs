@@ -12,7 +12,7 @@ use gtstore_protocol::ring::{
     Durability, KeyspaceSettings, Member, MemberState, Placement, Sector, Slot, Table,
 };
 use gtstore_protocol::types::{ClientId, ClusterId, ConnId, DiskUuid, Epoch, NodeId, Now, WallMs};
-use gtstore_protocol::wire::client::{ClientReply, Provenance};
+use gtstore_protocol::wire::client::{ClientReply, DataRequest, Provenance};
 use gtstore_protocol::wire::encode_table;
 use gtstore_protocol::wire::manager::ManagerToNode;
 
@@ -236,6 +236,53 @@ fn any_job(random: &mut SplitMix) -> Job {
         // Nobody creates this database, so the job times out.
         _ => Job::Call(Database::Numbered(1), call("GET a")),
     }
+}
+
+#[test]
+fn only_a_lone_write_with_a_short_reply_goes_straight_to_its_key() {
+    let cases: [(&[&str], bool, Reply); 7] = [
+        (&["SET a 1"], true, Reply::OK),
+        (&["INCR a"], true, Reply::Integer(2)),
+        (&["SET a 3 EX 100"], true, Reply::OK),
+        (&["HSET a f v"], true, Reply::WRONG_TYPE),
+        (&["SET a 4 GET"], false, Reply::Bulk("3".into())),
+        (&["GETDEL a"], false, Reply::Bulk("4".into())),
+        (&["INCR a", "INCR a"], false, Reply::Integer(1)),
+    ];
+    let mut stage = Stage::new();
+    stage.submit(0, commands(&["SETEX other 100 1"]));
+    stage.finish(1);
+    for (lines, is_lone, reply) in cases {
+        stage.outcomes.clear();
+        stage.submit(0, commands(lines));
+        stage.advance();
+        let [LocalRequest::Data(requests)] = &stage.sent[..] else { panic!("{:?}", stage.sent) };
+        let [(_, DataRequest::Put { terms, .. })] = &requests[..] else { panic!("{requests:?}") };
+        assert_eq!(terms.key == "a", is_lone, "{lines:?}");
+        stage.finish(1);
+        let Some(Outcome::Commands(_, mut replies)) = stage.outcomes.pop() else { panic!("{lines:?}") };
+        assert_eq!(replies.next(), Some(reply), "{lines:?}");
+    }
+}
+
+#[test]
+fn lone_writes_that_overtake_each_other_at_one_key_all_take_effect() {
+    let mut stage = Stage::new();
+    stage.submit(0, commands(&["SET a 0"]));
+    stage.finish(1);
+    for conn in 1..=2 {
+        stage.submit(conn, commands(&["INCR a"]));
+        stage.now_ms += 5;
+        stage.advance();
+    }
+    assert_eq!(stage.sent.len(), 2);
+    stage.sent.reverse();
+    stage.finish(3);
+    let replies = stage.outcomes.drain(1..).map(|outcome| match outcome {
+        Outcome::Commands(_, mut replies) => replies.next(),
+        _ => None,
+    });
+    assert_eq!(replies.collect::<Vec<_>>(), [1, 2].map(|sum| Some(Reply::Integer(sum))));
 }
 
 #[test]
