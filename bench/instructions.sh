@@ -3,21 +3,22 @@
 # hardly depends on other work on the machine. Needs valgrind and python3.
 #
 #   bench/instructions.sh [--ops 60000] [--keys 3000] [--pipeline 16] [--nodes 3] [--strong | --redis]
-#                         [--tests set,get,zadd,job] [--profiles DIR]
+#                         [--tests set,get,lone-set,lone-get,zadd,job] [--profiles DIR]
 #
 # The keyspace has `os` durability, a copy on each node, and values of 100 bytes. --redis counts the --tests at the
 # database's leader instead, and needs redis-benchmark. ZADD changes one sorted set of up to 5,000 members, and a job is
-# LPUSH, LMOVE and LPOP of 200 bytes. Those two have 48 connections, and get a fifth of the operations. --profiles keeps
-# the files for callgrind_annotate, which wants the programs of `cargo build --profile profiling` in GTSTORE_BIN.
+# LPUSH, LMOVE and LPOP of 200 bytes. Those two have 48 connections, and get a fifth of the operations. A lone command
+# has one connection without a pipeline, and gets a thirtieth. --profiles keeps the files for callgrind_annotate,
+# which wants the programs of `cargo build --profile profiling` in GTSTORE_BIN.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-ops=60000 keys=3000 pipeline=16 nodes=3 kind=() is_redis=false tests=set,get,zadd,job profiles=$dir
+ops=60000 keys=3000 pipeline=16 nodes=3 kind=() is_redis=false tests=set,get,lone-set,lone-get,zadd,job profiles=$dir
 parse_options --ops --keys --pipeline --nodes --strong:'kind=(--strong)' --redis:is_redis=true \
   --tests=names --profiles='a directory' -- "$@"
-[[ -d $profiles && $tests, =~ ^((set|get|zadd|job),)+$ ]] || usage
+[[ -d $profiles && $tests, =~ ^(((lone-)?(set|get)|zadd|job),)+$ ]] || usage
 
 start_manager manager --http off --sectors 64 --rep "$nodes"
 servers_with=(valgrind -q --tool=callgrind "--callgrind-out-file=$dir/counts-%p")
@@ -37,7 +38,7 @@ redis_load() {
 }
 
 zadd_load() { redis_load zadd "$1" -r 5000 -c 48; }
-job_load() { python3 bench/jobs.py "$leader" 48 "$1" "$pipeline"; }
+job_load() { python3 bench/pipelines.py "$leader" job "$1" --pipeline "$pipeline" >/dev/null; }
 
 # count NAME COMMAND...: prints the instructions for each of the command's $ops operations.
 count() {
@@ -66,6 +67,11 @@ if $is_redis; then
   for test in ${tests//,/ }; do
     case $test in
       set | get) count "${test^^}" redis_load "$test" "$ops" ;;
+      lone-*)
+        command=${test#lone-} alone=$(((ops + 29) / 30))
+        redis_load "$command" 50 -c 1 -P 1
+        ops=$alone count "lone-${command^^}" redis_load "$command" "$alone" -c 1 -P 1
+        ;;
       zadd)
         zadd_load "$fifth" 2>/dev/null || true
         ops=$fifth count ZADD zadd_load "$fifth"

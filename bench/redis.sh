@@ -1,78 +1,90 @@
 #!/usr/bin/env bash
-# The servers' CPU time per command of redis-benchmark: three nodes, beside Redis with two replicas and
-# `appendonly yes`, which is not asked to WAIT. The stores take turns; the table has the medians. Needs redis-server,
-# redis-cli and redis-benchmark.
+# The servers' CPU time per Redis operation: three nodes, beside a Valkey or Redis with two replicas and
+# `appendonly yes`, which gets `WAIT 1` after each pipeline of writes. Then the p50 of one connection. The stores take
+# turns, and the tables have the medians. Needs redis-cli, and the other server.
 #
-#   bench/redis.sh [--requests N] [--keys N] [--rounds N] [--tests set,get,...] [--pipelines 1,16] [--leader]
+#   bench/redis.sh [--server valkey-server] [--requests N] [--keys N] [--rounds N] [--tests set,get,...]
+#                  [--pipelines 1,16]
 #
-# The 48 connections are spread over the nodes, so two thirds of the commands are forwarded. With --leader they all go
-# to the leader, as those of a cluster client do. MSET sets 10 keys, and gets a tenth of the requests. LPUSH, HSET and
-# ZADD have one key each, and get a quarter. The hash and the sorted set have up to 5,000 entries.
+# The 48 connections go to the node that Sentinel names. Keys and values have 16 bytes. MSET sets 10 keys, and gets a
+# tenth of the requests. HSET and ZADD change one collection of up to 5,000 elements, and a job is LPUSH, LMOVE and LPOP
+# of 200 bytes. Those three get a quarter. Pipelines of 1 get a quarter again. The log's bytes are those of one node.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
-requests=192000 rounds=5 tests=set,get,incr,mset,lpush,hset,zadd pipelines=1,16 routing=spread
-conns=48 keys=100000 entries=5000 value_bytes=16
-parse_options --requests --keys --rounds --tests=names --pipelines=numbers --leader:routing=leader -- "$@"
-[[ $tests, =~ ^((set|get|incr|mset|lpush|hset|zadd),)+$ && $pipelines, =~ ^([1-9][0-9]*,)+$ ]] || usage
+server=$(command -v valkey-server || echo redis-server)
+requests=192000 rounds=5 tests=set,get,incr,job,mset,hset,zadd pipelines=1,16 keys=100000 elements=5000
+parse_options --server='a program' --requests --keys --rounds --tests=names --pipelines=numbers -- "$@"
+[[ $tests, =~ ^((set|get|incr|job|mset|hset|zadd),)+$ && $pipelines, =~ ^([1-9][0-9]*,)+$ ]] || usage
 
 start_manager manager --http off
 for node in node-{1,2,3}; do start_node "$node" --http off; done
 await_nodes 3
 ours=("${started[@]}")
-mapfile -t ports < <(sed -n 's/.*Redis protocol at .*://p' "$dir"/node-?.out)
+await redis-cli -e -p "$(redis_port node-1)" set ready yes
+master=$(redis-cli -p "$(redis_port node-1)" sentinel get-master-addr-by-name mymaster | tail -n 1)
 
-start_redis
+start_redis "$server"
 theirs=("${started[@]:4}")
 
-# benchmark PORT CONNECTIONS REQUESTS
-benchmark() {
-  redis-benchmark -p "$1" -c "$2" -n "$3" -t "$test" -P "$pipeline" -r "$names" -d "$value_bytes" -q \
-    >"$dir/benchmark-$1" 2>&1 || { tr '\r' '\n' <"$dir/benchmark-$1" | tail -n 2 >&2; return 1; }
+# The end of the first node's log. A segment is named after its first position, and zeros follow its records.
+logged_bytes() {
+  python3 -c 'import pathlib, sys
+newest = max(pathlib.Path(sys.argv[1]).glob("log-" + "[0-9a-f]" * 16))
+print(int(newest.name[4:], 16) + len(newest.read_bytes().rstrip(b"\0")))' "$dir/node-1"
 }
 
-run_gtstore() {
-  if [ "$routing" = leader ]; then benchmark "$(redis_leader "${ports[0]}" mylist)" "$conns" "$count"; return; fi
-  local pids=()
-  for port in "${ports[@]}"; do benchmark "$port" $((conns / 3)) $((count / 3)) & pids+=($!); done
-  for pid in "${pids[@]}"; do wait "$pid"; done
-}
+run_gtstore() { python3 bench/pipelines.py "$master" "$@"; }
+run_other() { python3 bench/pipelines.py "$primary" --wait "$@"; }
 
-run_redis() { benchmark "$primary" "$conns" "$count"; }
-
-# measure NAME PIDS: appends microseconds per command, and commands per second, to the file NAME.
+# measure NAME PIDS: appends a line to the file NAME: CPU µs per operation, operations a second, and the p50 in µs.
 measure() {
-  local cpu began
-  cpu=$(cpu_ns "${@:2}") began=$(date +%s%N)
-  "run_$1"
-  awk -v cpu=$(($(cpu_ns "${@:2}") - cpu)) -v ns=$(($(date +%s%N) - began)) -v count="$count" \
-    'BEGIN { print cpu / count / 1000, count / ns * 1e9 }' >>"$dir/$1"
+  local cpu figures
+  cpu=$(cpu_ns "${@:2}")
+  figures=$("run_$1" "$test" "$count" --names "$names" --pipeline "$pipeline" --connections "$conns")
+  awk -v ns=$(($(cpu_ns "${@:2}") - cpu)) -v count="$count" -v figures="$figures" \
+    'BEGIN { print ns / count / 1000, figures }' >>"$dir/$1"
 }
 
-# Nearly every key is there before anything is measured.
-test=set pipeline=16 count=$((keys * 5)) names=$keys
-run_gtstore
-run_redis
-
-redis-server --version | cut -d' ' -f1-3
-printf '%-6s %8s %11s %9s %6s %10s %9s\n' test pipeline 'GTStore us' 'Redis us' ratio GTStore/s Redis/s
-for test in ${tests//,/ }; do
-  case $test in
-    mset) count=$((requests / 10)) names=$keys ;;
-    lpush | hset | zadd) count=$((requests / 4)) names=$entries ;;
-    *) count=$requests names=$keys ;;
-  esac
-  for pipeline in ${pipelines//,/ }; do
-    for name in gtstore redis; do : >"$dir/$name"; done
-    for _ in $(seq "$rounds"); do
-      for port in "${ports[0]}" "$primary"; do redis-cli -p "$port" del mylist myhash myzset >/dev/null; done
-      measure gtstore "${ours[@]}"
-      measure redis "${theirs[@]}"
-    done
-    awk -v test="$test" -v pipeline="$pipeline" -v ours="$(median gtstore 1)" -v redis="$(median redis 1)" \
-      -v rate="$(median gtstore 2)" -v redis_rate="$(median redis 2)" 'BEGIN {
-        printf "%-6s %8d %11.1f %9.1f %6.2f %10d %9d\n", test, pipeline, ours, redis, ours / redis, rate, redis_rate
-      }'
+# Runs the rounds of $test, and sets `logged` to the bytes that a node has logged for each operation.
+compare() {
+  for name in gtstore other; do : >"$dir/$name"; done
+  logged=$(logged_bytes)
+  for _ in $(seq "$rounds"); do
+    measure gtstore "${ours[@]}"
+    measure other "${theirs[@]}"
   done
+  logged=$((($(logged_bytes) - logged) / (count * rounds)))
+}
+
+# ratio COLUMN: GTStore's median, the other's, and their ratio.
+ratio() { awk -v ours="$(median gtstore "$1")" -v other="$(median other "$1")" 'BEGIN { print ours, other, ours / other }'; }
+
+for name in gtstore other; do "run_$name" set "$keys" --names "$keys" --in-order >/dev/null; done
+
+"$server" --version | cut -d' ' -f1-3
+printf '%-6s %8s %11s %9s %6s %10s %9s %10s\n' test pipeline 'GTStore us' 'other us' ratio GTStore/s other/s 'log bytes'
+conns=48
+for test in ${tests//,/ }; do
+  for pipeline in ${pipelines//,/ }; do
+    case $test in
+      mset) count=$((requests / 10)) names=$keys ;;
+      job | hset | zadd) count=$((requests / 4)) names=$elements ;;
+      *) count=$requests names=$keys ;;
+    esac
+    [ "$pipeline" != 1 ] || count=$((count / 4))
+    compare
+    read -r cpu other_cpu times < <(ratio 1)
+    printf '%-6s %8d %11.1f %9.1f %6.2f %10d %9d %10d\n' "$test" "$pipeline" "$cpu" "$other_cpu" "$times" \
+      "$(median gtstore 2)" "$(median other 2)" "$logged"
+  done
+done
+
+printf '\n%-15s %11s %9s %6s\n' 'one connection' 'p50 in us' other ratio
+conns=1 pipeline=1 count=$(((requests + 39) / 40)) names=$keys
+for test in set get; do
+  compare
+  read -r p50 other_p50 times < <(ratio 3)
+  printf '%-15s %11.0f %9.0f %6.2f\n' "$test" "$p50" "$other_p50" "$times"
 done

@@ -52,7 +52,7 @@ benchmarks=(
   "bench/import-export.sh --records 1000 --nodes 1"
   "bench/move-in.sh --keys 600 --rate 100 --seconds 1"
   "bench/against.sh $bin --rounds 1 --keys 1000 --rate 500 --seconds 0.3"
-  "bench/redis.sh --rounds 1 --keys 300 --requests 480 --pipelines 2 --tests set,get,lpush"
+  "bench/redis.sh --rounds 1 --keys 300 --requests 480 --pipelines 2 --tests set,get,job"
   "bench/eviction.sh --keys 200"
   "bench/memory.sh --keys 200 --seconds 0"
   "bench/scripts.sh --rounds 1 --keys 100 --requests 480 --pipelines 2"
@@ -85,9 +85,9 @@ run() {
   read -ra words <<<"$1"
   case ${words[0]} in
     --bench) words=("$(sed -n "s|.*(\(.*/deps/${words[1]}-[0-9a-f]*\))\$|\1|p" <<<"$built")" "${words[@]:2}") ;;
-    bench/redis.sh | bench/more-nodes.sh) needs=(redis-server redis-benchmark) ;;
+    bench/more-nodes.sh) needs=(redis-server redis-benchmark) ;;
     bench/eviction.sh | bench/move-in.sh) needs=(redis-server) ;;
-    bench/wake.sh) needs=(redis-server redis-cli) ;;
+    bench/redis.sh | bench/wake.sh) needs=(redis-server redis-cli) ;;
     bench/queues.sh | bench/scripts.sh) needs=(redis-server redis-benchmark sidekiq target/applications/bin/celery) ;;
     bench/backlog.sh) needs=(redis-server curl php target/applications/bin/celery) ;;
     bench/plain-clients.sh) needs=(redis-benchmark target/applications/bin/celery) ;;
