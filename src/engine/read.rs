@@ -87,6 +87,14 @@ impl Engine {
         self.index.borrow_value(sibling.content.slot.filter(|_| !sibling.content.damaged)?)
     }
 
+    /// Like [`cached`](Self::cached), for a small value that is in the log too. The cache does not learn of the read, so
+    /// it may evict the value although it is in use.
+    #[must_use]
+    #[inline]
+    pub fn peek(&self, sibling: &Sibling<Stored>) -> Option<&[u8]> {
+        self.index.peek_value(Some(sibling.content).filter(|stored| !stored.damaged)?)
+    }
+
     /// A key's object without its values.
     #[must_use]
     pub fn outline(&self, shard: Shard, key: &[u8]) -> Option<Outline> {

@@ -9,6 +9,7 @@ use super::storage::FileName;
 use super::{DiskEvent, Engine, ReadDone, ReadFault, ReadRequest};
 use crate::limits::{SWEEP_EVERY_MS, SWEEP_KEYS_PER_TURN};
 use bytes::Bytes;
+use gtstore_protocol::machine::earliest;
 use gtstore_protocol::types::{Instant, Now};
 
 impl Engine {
@@ -42,7 +43,7 @@ impl Engine {
             || self.index.is_shrinking(self.log.written_position());
         let sweeps = is_sweeping.then(|| self.compaction.now().after_ms(SWEEP_EVERY_MS));
         let purges = self.compaction.next_look().filter(|_| self.is_purging());
-        [self.scrub.deadline(), self.compaction.deadline(), sweeps, purges].into_iter().flatten().min()
+        earliest([self.scrub.deadline(), self.compaction.deadline(), sweeps, purges])
     }
 
     /// Records the disk's progress.

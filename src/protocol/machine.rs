@@ -19,3 +19,12 @@ pub trait Machine {
     /// When the machine next needs a tick, if at all.
     fn deadline(&self) -> Option<Instant>;
 }
+
+/// The earliest of some deadlines. Every turn of a loop asks for these several times, and flattening an iterator of
+/// options takes several times as many instructions.
+#[inline]
+#[must_use]
+pub fn earliest<const N: usize>(deadlines: [Option<Instant>; N]) -> Option<Instant> {
+    const NEVER: Instant = Instant(u64::MAX);
+    Some(deadlines.iter().fold(NEVER, |first, at| first.min(at.unwrap_or(NEVER)))).filter(|&at| at != NEVER)
+}

@@ -18,6 +18,7 @@ use gtstore_net::sockets::NetEvent;
 use gtstore_node::Node;
 use gtstore_ports::history::ServerState;
 use gtstore_ports::service::Service;
+use gtstore_protocol::machine::earliest;
 use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::types::{Instant, Now};
 use gtstore_protocol::wire::client::DATA_REQUEST;
@@ -68,12 +69,8 @@ impl Server {
     ) -> Result<(), String> {
         self.keep_history(driver);
         while !self.is_ended {
-            let deadline = driver
-                .before_wait(self)
-                .into_iter()
-                .chain(self.service.deadline())
-                .chain(self.history.deadline())
-                .min();
+            let deadline =
+                earliest([driver.before_wait(self), self.service.deadline(), self.history.deadline()]);
             self.wait(deadline, &mut events)?;
             if let Some(fresh) = reloads.take() {
                 driver.reload(self, fresh);

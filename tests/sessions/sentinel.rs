@@ -240,6 +240,16 @@ fn requests_that_waited_through_a_stall_run_only_if_their_client_is_still_there(
 }
 
 #[test]
+fn after_readonly_a_get_is_answered_from_the_nodes_own_copy_in_its_turn() {
+    let mut stage = Stage::with_options(|_| {});
+    assert_eq!(stage.ask(ONE, "GET cached"), "$-1");
+    assert_eq!(stage.ask(ONE, "READONLY"), "+OK");
+    assert_eq!(stage.ask(ONE, "GET other\r\nGET cached"), "$-1 $3 own");
+    assert_eq!(stage.ask(ONE, "READWRITE"), "+OK");
+    assert_eq!(stage.ask(ONE, "GET cached"), "$-1");
+}
+
+#[test]
 fn without_cluster_support_every_answer_is_that_of_a_plain_redis() {
     let mut stage = Stage::with_options(|options| options.is_cluster = false);
     stage.set_leader(2);

@@ -79,6 +79,10 @@ impl Host for Nodes {
     fn keys_in_slot(&self, _: KeyspaceId, _: u16) -> Option<Vec<Key>> {
         None
     }
+    fn own_string(&self, _: &str, key: &[u8], _: Now) -> Option<Option<&[u8]>> {
+        (key == b"cached").then_some(Some(b"own"))
+    }
+
     fn runs_scripts(&self) -> bool {
         true
     }

@@ -78,7 +78,7 @@ use flush::Flushes;
 use gtstore_access::AccessList;
 use gtstore_access::copy::NodeCopy;
 use gtstore_engine::{Engine, Storage};
-use gtstore_protocol::machine::Machine;
+use gtstore_protocol::machine::{Machine, earliest};
 use gtstore_protocol::memory::{Allowance, Budget, Pressure};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table};
@@ -283,6 +283,13 @@ impl Node {
         requests::keys_in_slot(keyspace, slot, &self.env)
     }
 
+    /// A key's string in this node's copy of a strong keyspace, which may be stale. `Some(None)` if it has no value
+    /// there, and `None` if it takes a request to tell.
+    #[must_use]
+    pub fn own_string(&self, keyspace: &str, key: &[u8], now: Now) -> Option<Option<&[u8]>> {
+        requests::own_string(keyspace, key, now, &self.env)
+    }
+
     /// Records the names of directories next to this node's log that hold another node's files. An erasure (the removal
     /// of every trace of some keys from the disk) cannot succeed while there are any, since they may hold those keys.
     pub fn set_foreign_directories(&mut self, names: Vec<String>) {
@@ -407,8 +414,8 @@ impl Machine for Node {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let timers = [self.report_at, self.env.peers.schedule.wake(), self.upkeep.wake()];
-        let optional = [
+        earliest([
+            Some(self.report_at.min(self.env.peers.schedule.wake()).min(self.upkeep.wake())),
             self.env.base.pending.next_wake(),
             self.engine().deadline(),
             self.drain.look_at,
@@ -418,7 +425,6 @@ impl Machine for Node {
             self.channels.deadline(),
             self.access.deadline(),
             self.requests.strong.wake(&self.env),
-        ];
-        timers.into_iter().chain(optional.into_iter().flatten()).min()
+        ])
     }
 }

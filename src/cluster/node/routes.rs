@@ -51,16 +51,43 @@ struct Relocation {
     routes: Vec<Route>,
 }
 
-impl Routes {
-    /// The route of a shard whose keyspace has these copies; none if there is no such sector.
+/// The routes of all shards of one keyspace. Code that handles many keys looks the keyspace up only once this way.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct KeyspaceRoutes<'a> {
+    by_sector: &'a [Route],
+    /// The sector whose route all shards have, if the keyspace is together.
+    home: Option<SectorId>,
+}
+
+impl KeyspaceRoutes<'_> {
+    /// Whether this node owns a shard, under the configuration that a peer has named. It is true only where
+    /// [`View::check_owner`](crate::view::View::check_owner) succeeds, which also gives the reason for a refusal.
     #[inline]
-    pub fn route(&self, table: &Table, me: NodeId, shard: Shard, copies: Copies) -> Option<Route> {
-        if let Some(relocation) = self.relocation(table, me, shard.0) {
-            return relocation.routes.get(usize::from(shard.1.0)).copied();
+    pub fn owns(self, sector: SectorId, conf_epoch: Epoch) -> bool {
+        let route = self.of(sector);
+        route.is_owner && route.conf_epoch == conf_epoch
+    }
+
+    /// The route of a shard. An unknown sector has no owners.
+    #[inline]
+    pub fn of(self, sector: SectorId) -> Route {
+        let home = self.home.filter(|_| usize::from(sector.0) < self.by_sector.len());
+        self.by_sector.get(usize::from(home.unwrap_or(sector).0)).copied().unwrap_or_default()
+    }
+}
+
+impl Routes {
+    /// The routes of a keyspace that has these copies.
+    #[inline]
+    pub fn of(&self, table: &Table, me: NodeId, keyspace: KeyspaceId, copies: Copies) -> KeyspaceRoutes<'_> {
+        if let Some(relocation) = self.relocation(table, me, keyspace) {
+            return KeyspaceRoutes { by_sector: &relocation.routes, home: None };
         }
-        let routes = self.routes.get(usize::from(copies.now))?.get(usize::from(copies.next))?;
-        let routes = routes.get_or_init(|| routes_of(&table.sectors, me, copies));
-        routes.get(usize::from(table.home_of(shard).0)).copied()
+        let routes = self.routes.get(usize::from(copies.now)).and_then(|it| it.get(usize::from(copies.next)));
+        KeyspaceRoutes {
+            by_sector: routes.map_or(&[], |it| it.get_or_init(|| routes_of(&table.sectors, me, copies))),
+            home: keyspace.is_strong().then(|| table.homes.now.get(&keyspace).copied()).flatten(),
+        }
     }
 
     /// The first `n` of the slots that `Table::slots_of` gives, without pairing nodes for each request.

@@ -9,7 +9,7 @@ use super::{DiskFigures, Node, StrongCounts};
 use gtstore_engine::FIRST_UNCOUNTED;
 use gtstore_protocol::memory::MemoryFigures;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{Copies, Level};
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{
     Epoch, Health, Incarnation, KeyspaceId, Lived, NodeId, Room, SectorId, Shard, WallMs,
 };
@@ -156,11 +156,11 @@ impl Node {
         self.env.leader_of(shard)
     }
 
-    /// The group of a shard whose keyspace has these copies. One batch can change any keys of one group.
+    /// Maps the sectors of a keyspace to their groups. One batch can change any keys of one group.
     #[inline]
-    #[must_use]
-    pub fn group_of(&self, shard: Shard, copies: Copies) -> SectorId {
-        self.env.base.view.route(shard, copies).group
+    pub fn groups_of(&self, keyspace: KeyspaceId) -> impl Fn(SectorId) -> SectorId {
+        let routes = self.env.base.view.routes_of(keyspace);
+        move |sector| routes.of(sector).group
     }
 
     /// False if it is known that no node has a subscriber for a message.

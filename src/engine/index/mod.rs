@@ -237,6 +237,12 @@ impl Index {
         self.cache.borrow(slot)
     }
 
+    /// A small cached value, without a copy. That does not count as a use of it.
+    #[inline]
+    pub(super) fn peek_value(&self, stored: Stored) -> Option<&[u8]> {
+        self.cache.peek(stored.slot?, stored.kind.value_bytes())
+    }
+
     /// Changes a key's outline from `before` to `after`. Values of removed siblings leave the cache.
     pub(super) fn install(&mut self, shard: Shard, key: &[u8], before: Option<&Outline>, after: &Outline) {
         entry::encode(key, after.parts(), &mut self.actors, &mut self.packed);

@@ -75,7 +75,11 @@ fn a_watch_that_resumes_from_before_a_commit_finds_its_keys() {
     let (number, trace) = (bench.engine.next_name(), bench.engine.next_trace());
     bench.commit(staged);
     let in_ring = bench.engine.names_since(number).map(|name| name.log).max().unwrap();
-    assert_eq!(bench.engine.stored_keys(STRONG, None).filter(|it| it.1 >= trace.max(in_ring)).count(), 2);
+    let position = |outline: Outline| outline.siblings()[0].content.location.unwrap().position;
+    assert_eq!(
+        bench.engine.walk(STRONG, None).filter(|it| position(it.1.clone()) >= trace.max(in_ring)).count(),
+        2
+    );
     assert_eq!(bench.engine.next_trace(), bench.engine.log_end());
 }
 

@@ -123,6 +123,10 @@ impl Host for NodeHost<'_> {
         self.0.keys_in_slot(keyspace, slot)
     }
 
+    fn own_string(&self, keyspace: &str, key: &[u8], now: Now) -> Option<Option<&[u8]>> {
+        self.0.own_string(keyspace, key, now)
+    }
+
     fn runs_scripts(&self) -> bool {
         self.0.runs_scripts()
     }

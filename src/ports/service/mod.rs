@@ -36,7 +36,7 @@ use gtstore_protocol::certificate::Proof;
 use gtstore_protocol::client::{self, watcher};
 use gtstore_protocol::http::{Fault, Request, Response};
 use gtstore_protocol::limits::access::CLIENT_SEEN_LATELY_MS;
-use gtstore_protocol::machine::Machine;
+use gtstore_protocol::machine::{Machine, earliest};
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
@@ -439,15 +439,15 @@ impl Service {
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         let (gateway, redis) = (self.gateway.as_ref(), self.redis.as_ref().and_then(redis::Port::deadline));
-        let deadlines = [
+        earliest([
             gateway.and_then(Gateway::deadline),
             gateway.map(|_| self.look_at),
             redis,
             self.visits.deadline(),
             self.relayed.deadline(),
             self.watches.deadline(),
-        ];
-        deadlines.into_iter().flatten().chain(self.auth.deadline()).min()
+            self.auth.deadline(),
+        ])
     }
 
     /// Checks the state of the Redis port's runner. The simulator calls this after each turn; servers never do.

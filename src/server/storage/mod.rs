@@ -36,7 +36,7 @@ use gtstore_node::io::{Answers, Input, Output};
 use gtstore_ports::history::entry::HISTORY;
 use gtstore_ports::history::{Post, ServerState};
 use gtstore_ports::service::{Question, Service};
-use gtstore_protocol::machine::Machine;
+use gtstore_protocol::machine::{Machine, earliest};
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, Instant, NodeId, Now, RequestId};
 use gtstore_protocol::wire::Message;
@@ -200,7 +200,7 @@ impl Driver for Process<'_> {
         self.links.dial_due(net, now, self.node.identity());
         net.expect(self.node.requests_to_read());
         let released = self.relays.release(net).then_some(now);
-        [released, self.node.deadline(), self.links.due()].into_iter().flatten().min()
+        earliest([released, self.node.deadline(), self.links.due()])
     }
 
     fn reload(&mut self, server: &mut Server, fresh: Settings) {

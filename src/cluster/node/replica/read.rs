@@ -43,6 +43,8 @@ impl Replica {
         may_confirm: impl Fn(HashedKey<'_>, &Found) -> bool,
         base: &Base,
     ) -> Result<PeerReply, Refusal> {
+        let (routes, durability) =
+            (base.view.routes_of(questions.keyspace), base.view.durability(questions.keyspace));
         let hashed = |Question { place, digest, key }| (place, digest, HashedKey::new(place.shard(), key));
         let questions = decode_batch(questions.iter().map(|question| question.map(hashed)))?;
         let (mut except, mut indexes) = (Vec::new(), 0..);
@@ -51,11 +53,11 @@ impl Replica {
             for (&(place, digest, key), index) in group.iter().zip(&mut indexes) {
                 // The sector that the peer names for the key is not checked against its hash. In a wrong sector the key
                 // is simply not found.
-                let is_same = base.view.check_owner(place, None).is_ok_and(|durability| {
+                let is_same = routes.owns(place.sector, place.conf_epoch) && {
                     let found = self.engine.find(key);
                     self.certain_digest(key, &found, durability, base.now.wall) == Some(digest)
                         && may_confirm(key, &found)
-                });
+                };
                 if !is_same || self.withholds(key.shard) {
                     except.push(index);
                 }

@@ -63,18 +63,27 @@ impl Replica {
         let hashed = records
             .iter()
             .map(|record| record.map(|record| (record, HashedKey::new(record.place.shard(), record.key))));
-        let mut outcome = Outcome::default();
+        let (mut outcome, routes) = (Outcome::default(), base.view.routes_of(records.keyspace));
+        let mut durability = base.view.durability(records.keyspace);
         for group in decode_batch(hashed)?.chunks(PREFETCHED_KEYS) {
             self.recent.prefetch(
                 group.iter().filter_map(|(record, key)| Some(WriteName::new(record.write?.0, *key))),
             );
             self.engine.prefetch(group.iter().map(|&(_, key)| (key, Prefetch::Leaf)));
             for (record, key) in group {
-                let stored = self.store_record(record, *key, &mut outcome, base);
+                let Place { sector, conf_epoch, .. } = record.place;
+                let is_owned = routes.owns(sector, conf_epoch)
+                    && base.view.table().is_some_and(|table| table.sector_of(key.bytes) == sector);
+                let checked = if is_owned {
+                    Ok(durability)
+                } else {
+                    base.view.check_owner(record.place, Some(key.bytes))
+                };
+                let stored = checked
+                    .and_then(|durability| self.store_record(record, *key, durability, &mut outcome, base));
                 outcome.add(stored);
             }
         }
-        let mut durability = base.view.durability(records.keyspace);
         if self.planted.is(Mutant::AckWrittenForSynced) {
             durability = durability.unsynced();
         }
@@ -169,10 +178,10 @@ impl Replica {
         &mut self,
         record: &Record<'_>,
         key: HashedKey<'_>,
+        durability: Durability,
         outcome: &mut Outcome,
         base: &Base,
     ) -> Result<Option<Exception>, Refusal> {
-        let durability = base.view.check_owner(record.place, Some(key.bytes))?;
         // An outdated shard is about to be replaced by another owner's copy.
         if self.trust.is_outdated(key.shard) || self.engine.is_disk_behind(durability) {
             return Err(Refusal::Overloaded);

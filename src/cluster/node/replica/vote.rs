@@ -10,7 +10,7 @@ use crate::base::{Base, Requester};
 use crate::invariants::ensure;
 use crate::view::View;
 use gtstore_engine::{Outline, Staged, Ticket, Votes};
-use gtstore_protocol::limits::{REAPED_AT_ONCE, SECTORS_MAX};
+use gtstore_protocol::limits::REAPED_AT_ONCE;
 use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
@@ -19,6 +19,7 @@ use gtstore_protocol::version::Object;
 use gtstore_protocol::wire::peer::{
     Accepted, Frame, Led, Motion, PeerReply, Place, Proposal, Refusal, Report, Vote, Voting,
 };
+use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -49,22 +50,20 @@ pub struct Voter {
 }
 
 /// A set of sectors.
+#[derive(Default)]
 struct Sectors {
-    bits: [u64; SECTORS_MAX / 64],
+    bits: SmallVec<[u64; 16]>,
     count: usize,
 }
 
-impl Default for Sectors {
-    fn default() -> Self {
-        Self { bits: [0; _], count: 0 }
-    }
-}
-
 impl Sectors {
+    #[inline]
     fn insert(&mut self, SectorId(sector): SectorId) {
-        if let Some(word) = self.bits.get_mut(usize::from(sector / 64)) {
-            (*word, self.count) = (*word | 1 << (sector % 64), self.count + 1);
+        let at = usize::from(sector / 64);
+        if self.bits.len() <= at {
+            self.bits.resize(at + 1, 0);
         }
+        (self.bits[at], self.count) = (self.bits[at] | 1 << (sector % 64), self.count + 1);
     }
 
     fn contains(&self, SectorId(sector): SectorId) -> bool {
@@ -179,7 +178,17 @@ impl Replica {
             | Motion::Checkpoint { .. } => self.check_space_for_vote(false, durability),
         };
         let (mut voting, mut agreed) = (Voting::from(AGREED), Sectors::default());
+        let is_routine = room.is_ok()
+            && matches!(motion, Motion::Confirm | Motion::Accept(_) | Motion::Hold(_) | Motion::Merge(_))
+            && self.follows_terms(keyspace, shards, base);
+        if is_routine && *motion == Motion::Confirm {
+            return voting;
+        }
         for (&led, at) in shards.iter().zip(0..) {
+            if is_routine {
+                agreed.insert(led.sector);
+                continue;
+            }
             let vote = self.vote_in(led, proposal, room, base).unwrap_or_else(Vote::Refused);
             if matches!(vote, Vote::Agreed { .. }) {
                 agreed.insert(led.sector);
@@ -225,8 +234,9 @@ impl Replica {
     /// Whether this node confirms that the leader's terms are still current in all of these shards, that is, it has
     /// promised no later term. A learner cannot confirm that.
     pub fn confirms(&mut self, keyspace: KeyspaceId, shards: Arc<Vec<Led>>, base: &Base) -> bool {
-        let proposal = Proposal { keyspace, shards, motion: Motion::Confirm };
-        proposal.shards.iter().all(|&led| self.vote_in(led, &proposal, Ok(()), base) == Ok(AGREED))
+        self.vote(&Proposal { keyspace, shards, motion: Motion::Confirm }, base)
+            .votes()
+            .all(|vote| vote == AGREED)
     }
 
     /// The state of a key that this node has accepted last, given the key's outline.
@@ -315,6 +325,22 @@ impl Replica {
             ensure!(self.engine.votes(shard).is_learner, "{shard:?} is listed as a learner's, but votes");
         }
         Ok(())
+    }
+
+    /// Whether this node is a voter in all these shards, and has promised just their terms. That holds for nearly every
+    /// proposal, and [`vote_in`](Self::vote_in) would then agree in each without an effect.
+    #[inline]
+    fn follows_terms(&self, keyspace: KeyspaceId, shards: &[Led], base: &Base) -> bool {
+        let routes = base.view.routes_of(keyspace);
+        keyspace.is_strong()
+            && shards.iter().all(|&Led { sector, conf_epoch, ballot }| {
+                let Votes { promised, is_learner, .. } = self.engine.votes((keyspace, sector));
+                routes.owns(sector, conf_epoch)
+                    && ballot.is_valid()
+                    && ballot.term() == promised
+                    && !is_learner
+                    && !self.withholds((keyspace, sector))
+            })
     }
 
     /// Votes in one shard, and applies the effects on that shard alone. `room` says whether the disk would take the

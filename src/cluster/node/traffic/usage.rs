@@ -65,6 +65,11 @@ impl Usage {
         }
     }
 
+    /// Whether a keyspace evicts keys when it is full.
+    pub fn evicts(&self, keyspace: KeyspaceId) -> bool {
+        self.gauges.get(&keyspace).is_some_and(|gauge| gauge.limits.when_full == WhenFull::Evict)
+    }
+
     /// Notes that a client has read a key. If the keyspace evicts, the key's leader must learn of the read.
     #[inline]
     pub fn note_read(&mut self, (keyspace, sector): Shard, key: &[u8], me: NodeId, engine: &mut Engine) {

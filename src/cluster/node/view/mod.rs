@@ -7,7 +7,7 @@ mod renames;
 
 pub use renames::Renames;
 
-use super::routes::{Route, Routes};
+use super::routes::{KeyspaceRoutes, Route, Routes};
 use bytes::Bytes;
 use gtstore_engine::{Engine, FileName, Storage, Ticket};
 use gtstore_protocol::limits::COMPARE_PLACES_MAX;
@@ -144,9 +144,13 @@ impl View {
     /// The route of a shard whose keyspace has these copies. An unknown sector has no owners.
     #[inline]
     pub fn route(&self, shard: Shard, copies: Copies) -> Route {
-        self.adopted()
-            .and_then(|ours| ours.routes.route(&ours.table, self.me, shard, copies))
-            .unwrap_or_default()
+        self.routes(shard.0, copies).of(shard.1)
+    }
+
+    /// The routes of all shards of a keyspace.
+    #[inline]
+    pub fn routes_of(&self, keyspace: KeyspaceId) -> KeyspaceRoutes<'_> {
+        self.routes(keyspace, self.copies_of(keyspace))
     }
 
     /// The route of a shard.
@@ -345,6 +349,11 @@ impl View {
     /// Whether this node is a member, and is neither leaving nor evicted.
     pub fn is_staying(&self) -> bool {
         matches!(self.member_state(), Some(MemberState::Joining | MemberState::Normal | MemberState::Waiting))
+    }
+
+    #[inline]
+    fn routes(&self, keyspace: KeyspaceId, copies: Copies) -> KeyspaceRoutes<'_> {
+        self.adopted().map(|ours| ours.routes.of(&ours.table, self.me, keyspace, copies)).unwrap_or_default()
     }
 
     #[inline]

@@ -13,6 +13,7 @@
 //! | `commands` | a connection's commands, and the batch that is made of them, at the node that was asked |
 //! | `decode` | reading a batch, and finding its keys |
 //! | `apply` | running it |
+//! | `gets` | answering one of only GETs, without copies of the values |
 //! | `others` | the keys that its scripts use without naming them |
 //! | `pop` | what a blocking pop leaves to the clients that wait |
 //! | `progress` | its replies, and how far each run has come |
@@ -21,6 +22,7 @@
 mod apply;
 mod commands;
 mod decode;
+mod gets;
 mod others;
 mod pop;
 mod progress;
@@ -31,6 +33,7 @@ mod tests;
 pub use apply::{Ran, is_about_size};
 pub use commands::{Commands, Draft, Run, Terms};
 pub use decode::{Batch, BatchKey, KeyAccess};
+pub use gets::GetReplies;
 pub use others::Outside;
 pub use progress::{Progress, decode_progress};
 pub use scatter::Scatter;

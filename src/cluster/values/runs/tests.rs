@@ -142,6 +142,18 @@ fn a_write_does_not_overtake_an_earlier_one_of_its_pipeline_that_waits_for_a_key
 }
 
 #[test]
+fn borrowed_values_give_a_batch_of_gets_the_same_replies() {
+    let runs = [commands(&["GET big", "GET a", "GET big"]), commands(&["GET a"])];
+    let batch = Batch::decode(&encoded(&runs)).unwrap();
+    let mut replies = GetReplies::new(&batch, Setting { writes: false, ..SETTING });
+    for asked in batch.gets().unwrap() {
+        assert!(replies.add((asked.key == "big").then_some(&[b'x'; 20_000])));
+    }
+    assert_eq!(replies.finish(), run(&runs).0.replies.all);
+    assert!(Batch::decode(&encoded(&[commands(&["GET a", "MGET a"])])).unwrap().gets().is_none());
+}
+
+#[test]
 fn a_key_that_cannot_be_used_is_no_limit_and_gives_no_error() {
     let (ran, _) = run(&[commands(&["SMOVE a locked x"])]);
     assert_eq!(replies(&ran.replies.all), [(vec![], true)]);

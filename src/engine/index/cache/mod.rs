@@ -250,6 +250,12 @@ impl Cache {
         }
     }
 
+    /// Borrows a small value without marking it as read.
+    #[inline]
+    pub fn peek(&self, slot: CacheSlot, value_bytes: usize) -> Option<&[u8]> {
+        self.memory_of(slot, value_bytes)?.get(HEADER_BYTES..)
+    }
+
     /// The memory of a small value and its header, for prefetching. The value is not marked as read.
     #[must_use]
     #[inline]

@@ -87,8 +87,18 @@ fn blob(kind: u8, format: &str, text: &str, out: &mut Writer) {
 }
 
 fn header(kind: u8, count: usize, out: &mut Writer) {
-    out.u8(kind);
-    digits(count as u64, out);
+    let digit = |number: usize| b'0' + number as u8;
+    match count {
+        0..10 => out.raw(&[kind, digit(count), b'\r', b'\n']),
+        10..100 => out.raw(&[kind, digit(count / 10), digit(count % 10), b'\r', b'\n']),
+        100..1000 => {
+            out.raw(&[kind, digit(count / 100), digit(count / 10 % 10), digit(count % 10), b'\r', b'\n'])
+        }
+        _ => {
+            out.u8(kind);
+            digits(count as u64, out);
+        }
+    }
 }
 
 /// Appends a number and the end of its line. `write!` would cost as much as the rest of a short reply.

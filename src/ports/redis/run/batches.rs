@@ -360,9 +360,9 @@ fn first_run(
 ) -> Option<RoutedRun> {
     let table = local.table?;
     let (id, _) = table.keyspace(database.keyspace()).filter(|(id, _)| id.is_strong())?;
-    let copies = table.copies_of(id);
+    let groups = local.node.groups_of(id);
     let terms = Terms { key_bytes_max: table.profile.key_bytes_max(), knows_time };
-    let group_of = |slot| local.node.group_of((id, sector_of_slot(slot, table.sectors.len())), copies);
+    let group_of = |slot| groups(sector_of_slot(slot, table.sectors.len()));
     let run = commands.run(terms, group_of)?;
     Some(RoutedRun { route: Route { keyspace: id, group: run.group, writes: run.writes }, run })
 }

@@ -71,8 +71,7 @@ impl Listed {
         let (database, table) =
             (work.only_database()?, cx.local.table.filter(|it| it.level >= Level::ELEVEN)?);
         let (id, _) = table.keyspace(database.keyspace())?;
-        let mut groups =
-            table.sector_ids().map(|sector| cx.local.node.group_of((id, sector), table.copies_of(id)));
+        let mut groups = table.sector_ids().map(cx.local.node.groups_of(id));
         let first = groups.next()?;
         groups.all(|group| group == first).then(|| database.clone())
     }

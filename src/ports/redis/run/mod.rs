@@ -79,6 +79,7 @@ use eventual::Eventual;
 use flights::{Failed, Flights, Owner};
 use general::general_task;
 use gtstore_protocol::limits::{FRAME_BYTES_FREE, REDIS_REPLY_BYTES_MAX};
+use gtstore_protocol::machine::earliest;
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::splitmix::SplitMix;
 use gtstore_protocol::types::{Instant, RequestId};
@@ -283,10 +284,11 @@ impl Runner {
     /// When [`advance`](Self::advance) next has work, if no reply or job arrives.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
-        [self.paused.first().map(|&(until, _)| until), self.flights.deadline(), self.batches.deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        earliest([
+            self.paused.first().map(|&(until, _)| until),
+            self.flights.deadline(),
+            self.batches.deadline(),
+        ])
     }
 
     /// Passes the replies to batched commands to their jobs and tasks. A job whose first command cannot be batched

@@ -65,9 +65,9 @@ impl Split {
     /// Splits the leading reads of a job in a strong keyspace; `None` if they should go one run after the other.
     pub(super) fn of(submission: &Submission, keyspace: KeyspaceId, local: &Local<'_>) -> Option<Self> {
         let table = local.table.filter(|table| table.level >= Level::ELEVEN)?;
-        let (copies, sectors) = (table.copies_of(keyspace), table.sectors.len());
+        let (groups, sectors) = (local.node.groups_of(keyspace), table.sectors.len());
         let terms = Terms { key_bytes_max: table.profile.key_bytes_max(), knows_time: local.time.is_some() };
-        let group_of = |slot| local.node.group_of((keyspace, sector_of_slot(slot, sectors)), copies);
+        let group_of = |slot| groups(sector_of_slot(slot, sectors));
         let commands = matches!(submission.reply_to, ReplyTo::Job(_)).then_some(&submission.commands)?;
         Scatter::new(commands, terms, group_of).map(|(scatter, parts)| Self { keyspace, scatter, parts })
     }

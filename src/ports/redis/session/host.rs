@@ -3,7 +3,7 @@
 use core::net::SocketAddr;
 use gtstore_node::Isolation;
 use gtstore_protocol::ring::{Durability, Table};
-use gtstore_protocol::types::{Key, KeyspaceId, NodeId, Shard};
+use gtstore_protocol::types::{Key, KeyspaceId, NodeId, Now, Shard};
 use gtstore_values::events::Classes;
 
 /// The sessions' configuration.
@@ -94,6 +94,10 @@ pub trait Host {
 
     /// The keys of a hash slot in this node's copy; `None` if its sector has too many to look through.
     fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>>;
+
+    /// A key's string in this node's copy of a strong keyspace, which may be stale. `Some(None)` if it has no value
+    /// there, and `None` if it takes a request to tell.
+    fn own_string(&self, keyspace: &str, key: &[u8], now: Now) -> Option<Option<&[u8]>>;
 
     /// Whether the node runs Lua scripts.
     fn runs_scripts(&self) -> bool;

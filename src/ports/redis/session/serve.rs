@@ -195,6 +195,9 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
         _ if !is_job => start_own(cx, call, is_refused),
         Some(ms) => blocked::begin(cx, call, ms),
         None if gather::takes(cx, &call) => gather::start_with(cx, &call, reach),
+        None if let Some(reply) = read_own_copy(cx, &call) => {
+            answer_all(cx, 0, std::iter::once((call.spec.name, reply)));
+        }
         None => {
             let (database, about) = (cx.session.choices.database.clone(), about(&call));
             let is_stale = matches!(call.spec.class, Class::Keys(_));
@@ -203,6 +206,15 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
         }
     }
     Ok(())
+}
+
+/// The reply to a GET after READONLY, if no earlier command is in flight and this node has the key's value at hand.
+fn read_own_copy(cx: &Context<'_>, call: &Call) -> Option<Reply> {
+    let [_, key] = &call.args[..] else { return None };
+    let is_next = call.spec.flags.has(Flags::GET) && cx.session.pipeline.is_empty();
+    let value =
+        is_next.then(|| cx.host.own_string(cx.session.choices.database.keyspace(), key, cx.now))??;
+    Some(value.map(Bytes::copy_from_slice).into())
 }
 
 /// Starts a command that the session answers itself, a command inside MULTI, or one whose script `is_refused`. No job

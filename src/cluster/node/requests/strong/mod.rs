@@ -57,6 +57,7 @@ mod redis;
 pub(super) use jobs::copy::write_register;
 pub(super) use jobs::reclaim::Removal;
 pub(super) use jobs::step::{Inquiry, StepRequester};
+pub use redis::gets::own_string;
 pub(super) use redis::orphans::Suspects;
 
 use super::check::Checked;
@@ -73,6 +74,7 @@ use gtstore_engine::{HashedKey, Loaded, Prefetch};
 use gtstore_protocol::limits::{
     LARGE_IN_FLIGHT_BYTES_MAX, PENDING_ROWS_MAX, PREFETCHED_KEYS, REQUEST_TTL_MS, VALUE_BYTES_MAX,
 };
+use gtstore_protocol::machine::earliest;
 use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Shard};
 use gtstore_protocol::wire::client::{Rejection, RequestRef};
 use gtstore_protocol::wire::peer::{Address, PeerRequest, Step, StepReply, StepRequest};
@@ -317,7 +319,7 @@ impl Strong {
     /// When [`tick`](Self::tick) or [`seal`](Self::seal) is next due.
     pub fn wake(&self, env: &Env) -> Option<Instant> {
         let sweep = sweep::is_needed(env).then_some(self.sweep.look_at);
-        [sweep, self.leader.rounds.wake(), self.leader.waiters.look_at].into_iter().flatten().min()
+        earliest([sweep, self.leader.rounds.wake(), self.leader.waiters.look_at])
     }
 
     fn add_removal(&mut self, removal: Removal, env: &Env) -> JobId {

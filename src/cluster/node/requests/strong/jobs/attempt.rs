@@ -161,20 +161,24 @@ impl<'a> Attempt<'a> {
     ) -> Result<Vec<Option<Used<'k>>>, Later> {
         let (keyspace, mut all) = (self.scope.keyspace(), Vec::with_capacity(keys.len()));
         let table = env.table().cloned().ok_or(Later::Never)?;
-        let copies = Some(table.copies_of(keyspace)).filter(|copies| copies.now > 0).ok_or(Later::Never)?;
-        let group = env.base.view.route(self.scope.home, copies).group;
+        if table.copies_of(keyspace).now == 0 {
+            return Err(Later::Never);
+        }
+        let (may_refuse, mut placed) = (env.refuses_any(keyspace), SmallVec::<[_; PREFETCHED_KEYS]>::new());
         while keys.len() > 0 {
-            let placed = keys
-                .by_ref()
-                .take(PREFETCHED_KEYS)
-                .map(|asked| (asked, (keyspace, table.sector_of(asked.key))));
-            let placed: SmallVec<[_; PREFETCHED_KEYS]> = placed.collect();
+            let routes = env.base.view.routes_of(keyspace);
+            let group = routes.of(self.scope.home.1).group;
+            placed.clear();
+            placed.extend(keys.by_ref().take(PREFETCHED_KEYS).map(|asked| {
+                let sector = table.sector_of(asked.key);
+                (asked, (keyspace, sector), routes.of(sector).group == group)
+            }));
             env.replica
                 .engine
-                .prefetch(placed.iter().map(|&(asked, shard)| (asked.within(shard), Prefetch::Value)));
-            for &(asked, shard) in &placed {
-                let is_here = env.base.view.route(shard, copies).group == group;
-                all.push(if is_here && !env.refuses(shard) { self.get(asked, shard, env) } else { None });
+                .prefetch(placed.iter().map(|&(asked, shard, _)| (asked.within(shard), Prefetch::Value)));
+            for &(asked, shard, is_here) in &placed {
+                let is_usable = is_here && !(may_refuse && env.refuses(shard));
+                all.push(if is_usable { self.get(asked, shard, env) } else { None });
                 if self.reads.bytes >= bytes {
                     return self.check().map(|()| all);
                 }

@@ -4,6 +4,7 @@
 //! also knows that the register is chosen. All other gets are [calls](super::call).
 
 use super::cell::State;
+use super::leader::Leader;
 use crate::base::Base;
 use crate::limits::BATCHED_VALUE_BYTES_MAX;
 use crate::replica::Replica;
@@ -17,13 +18,21 @@ use gtstore_protocol::wire::codec::Writer;
 use gtstore_values::register::plain_string;
 
 impl Strong {
+    /// See [`Leader::is_chosen`].
+    #[inline]
+    pub fn is_chosen(&self, key: HashedKey<'_>, found: &Found, replica: &Replica, base: &Base) -> bool {
+        self.leader.is_chosen(key, found, replica, base)
+    }
+}
+
+impl Leader {
     /// Whether this node leads a key's shard, and knows that a majority has accepted the state in its engine.
     #[inline]
     pub fn is_chosen(&self, key: HashedKey<'_>, found: &Found, replica: &Replica, base: &Base) -> bool {
-        let (cells, accepted) = (&self.leader.cells, replica.accepted(key.shard, found.outline.as_ref()));
+        let (cells, accepted) = (&self.cells, replica.accepted(key.shard, found.outline.as_ref()));
         let is_in_flight = |id| matches!(cells[id].state, State::Flying { is_held: false });
         let term = replica.engine.votes(key.shard).promised;
-        self.leader.leads.leads_in(term, key.shard, &base.view)
+        self.leads.leads_in(term, key.shard, &base.view)
             && (accepted.ballot.term() == term || base.is_planted(Mutant::TrustOwnRegister))
             && (!cells.find(key).is_some_and(is_in_flight) || base.is_planted(Mutant::ConfirmInFlight))
     }

@@ -12,7 +12,7 @@ use gtstore_values::register::{ClusterTime, LeaderClock, Register, Rules, is_pin
 use gtstore_values::step::StepLimits;
 
 /// Registers up to this size are copied out of the cache. Longer ones share the cache's buffer.
-const COPIED_BYTES_MAX: usize = 1024;
+pub const COPIED_BYTES_MAX: usize = 1024;
 
 /// What a job has asked of the disk.
 #[derive(Debug, Default)]

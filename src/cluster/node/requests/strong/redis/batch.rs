@@ -6,7 +6,7 @@ use crate::env::Env;
 use crate::limits::PROPOSED_COPIES;
 use crate::requests::strong::jobs::attempt::{Asked, Attempt, Reached, Scope};
 use crate::requests::strong::jobs::job::{Job, JobParts, Later, Work};
-use crate::requests::strong::jobs::leader::{Leader, RunResult, wait_for_time};
+use crate::requests::strong::jobs::leader::{Leader, Needs, RunResult, wait_for_time};
 use gtstore_values::limits::REDIS_RUNS_BYTES;
 use gtstore_values::register::{Ran, Rules, reply_key};
 use gtstore_values::runs::{BatchKey, KeyAccess};
@@ -29,6 +29,10 @@ impl Leader {
             self.long_steps.take_turn(id, scope.home, env)?;
         }
         let (Some(batch), Some(operation)) = (&call.batch, &call.operation) else { return Err(Later::Never) };
+        if !writes && let Some((replies, sectors)) = self.answer_gets(batch, scope.home, rules, env) {
+            call.keep(Ran::Replied { replies, is_new: false }, rules);
+            return Ok(Needs::Confirmation(sectors));
+        }
         let mut attempt = Attempt::new(self, scope, reads, rules, env);
         let own = writes.then(|| attempt.get_own(address, env)).transpose()?;
         // Look for the receipt first, because the keys may have moved to other groups since the first attempt.

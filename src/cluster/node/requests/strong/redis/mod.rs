@@ -3,6 +3,7 @@
 //! | file | owns |
 //! |---|---|
 //! | [`batch`] | running a batch of Redis commands as one job |
+//! | [`gets`] | the fast way for a batch of GETs |
 //! | [`long`] | the batches that need a long step |
 //! | [`replies`] | keeping long replies for a retry |
 //! | [`paging`] | the pages of large collections, as a job reads and changes them |
@@ -16,6 +17,7 @@
 pub(super) mod batch;
 mod cached;
 pub(super) mod claims;
+pub(super) mod gets;
 mod line;
 pub(super) mod long;
 pub(super) mod mirrors;
