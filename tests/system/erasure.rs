@@ -6,6 +6,7 @@ use crate::common::wait_until;
 use crate::http::addr_of;
 use crate::http::client::Http;
 use crate::redis::client::Client as Redis;
+use crate::redis::store::pipeline;
 use gtstore::client::{ErrorKind, Op, Store, StoreOptions, Transaction};
 use gtstore_node::limits::ERASURES_MAX;
 use gtstore_protocol::ring::Durability;
@@ -113,6 +114,29 @@ fn after_overwrites_hints_a_move_a_pop_and_a_transactions_read_no_file_has_key_o
     assert_eq!((redis.ask("SELECT people"), redis.run("HVALS kept").items().len()), ("OK".into(), 300));
     let version = strong.put(&keys[0], "new").unwrap().context.version().unwrap();
     assert!(version > read.version, "versions go on rising");
+}
+
+#[test]
+fn it_reaches_what_pipelines_have_written_and_leaves_the_other_keys_of_their_frames() {
+    let mut cluster = Cluster::with_node_args(3, 3, NODE_ARGS);
+    let mut redis = Redis::of(&mut cluster.nodes[0]);
+    let pair = |at| [format!("SET {SECRET}:{at} {SECRET}"), format!("SET kept:{at} {at}")];
+    let writes: Vec<String> = (0..100).flat_map(pair).collect();
+    for _ in 0..3 {
+        assert_eq!(pipeline(&mut redis, &writes), ["OK"; 200]);
+    }
+    assert!(cluster.nodes.iter().any(|node| !files_with(&node.dir, SECRET).is_empty()));
+    printed(run(&cluster, &["-k", "redis-0", "erase", "--prefix", SECRET, "--yes"]));
+    assert_gone(&cluster);
+
+    cluster.kill_all();
+    cluster.start_all();
+    cluster.settle();
+    let mut redis = Redis::of(&mut cluster.nodes[0]);
+    wait_until("a read", || (redis.ask("GET kept:0") == "\"0\"").then_some(()));
+    assert!((0..100).all(|at| redis.run(&format!("GET kept:{at}")).text() == at.to_string()));
+    assert_eq!(redis.ask(&format!("KEYS {SECRET}*")), "[]");
+    assert_gone(&cluster);
 }
 
 #[test]

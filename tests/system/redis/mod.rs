@@ -23,6 +23,6 @@ mod sentinel;
 mod spread;
 mod steps;
 mod stock;
-mod store;
+pub mod store;
 mod strings;
 pub mod tracking;

@@ -156,6 +156,23 @@ fn a_busy_key_ends_at_its_time() {
 }
 
 #[test]
+fn no_node_answers_a_get_with_a_string_that_has_expired_or_become_a_list() {
+    let mut cluster = Cluster::new(3, 3);
+    let mut clients = clients(&mut cluster);
+    let writes = ["SET brief v PX 300", "SET lasting v", "SET list v", "DEL list", "RPUSH list v"];
+    assert_eq!(pipeline(&mut clients[0], &writes), ["OK", "OK", "OK", "1", "1"]);
+    wait_until("the string's end", || (clients[0].ask("PTTL brief") == "-2").then_some(()));
+    for client in &mut clients {
+        let mut is_current = |mode: &str| {
+            let replies = pipeline(client, &[mode, "GET brief", "GET lasting", "GET absent", "GET list"]);
+            replies[..4] == ["OK", "nil", "\"v\"", "nil"] && replies[4].starts_with("-WRONGTYPE")
+        };
+        assert!(is_current("READWRITE"));
+        wait_until("this node's copy", || is_current("READONLY").then_some(()));
+    }
+}
+
+#[test]
 fn commands_beyond_the_limits_work_or_say_why_not() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
