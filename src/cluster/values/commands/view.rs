@@ -427,6 +427,8 @@ impl<'a> View<'a> {
                 if entries.is_empty() {
                     *item = None;
                 }
+            } else {
+                debug_assert!(false, "the entries were not decoded");
             }
         });
     }

@@ -51,7 +51,7 @@ use bytes::Bytes;
 use gtstore_protocol::limits::CARRIED_BYTES_MAX;
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
-use table::{SlotId, Table};
+use table::{Asked, SlotId, Table};
 
 /// The least number of bytes that is charged for reading a page. Finding a page takes as long as scanning this many
 /// bytes.
@@ -114,8 +114,8 @@ pub(super) enum Fault {
     ElementTooLarge,
 }
 
-/// The pages as the commands of one atomic operation see them, including their uncommitted changes. The source is asked
-/// once for each page that it has, as long as a short step could have read them all.
+/// The pages as the commands of one atomic operation see them, including their uncommitted changes. Each page is
+/// fetched once, until the step has read 16 MiB.
 pub struct PageCache<'a> {
     source: &'a dyn Pages,
     limits: StepLimits,
@@ -306,13 +306,14 @@ impl<'a> PageCache<'a> {
         if table.knows(slot) {
             return Ok((slot, effort.count_visit(table.page(slot))));
         }
-        let page = match self.source.get(table.key(slot)) {
+        let asked = table.asked(slot);
+        let page = match if asked == Asked::Late { Page::Later } else { self.source.get(table.key(slot)) } {
             Page::Here(page) => Ok(page),
             Page::Missing => Err(Fault::Damaged),
             Page::Later => Err(Fault::Later),
         };
         let bytes = effort.count_visit(page.as_deref().ok());
-        if !table.is_counted(slot) {
+        if asked == Asked::Never {
             if effort.read_bytes + bytes > effort.beside_largest(self.limits.read_bytes()) {
                 return Err(Fault::ReadsTooMuch);
             }
@@ -320,7 +321,7 @@ impl<'a> PageCache<'a> {
         }
         let fault = page.as_ref().err().copied();
         self.is_late.set(self.is_late() || fault == Some(Fault::Later));
-        table.note_read(slot, page.ok());
+        table.note_read(slot, page);
         fault.map_or(Ok((slot, bytes)), Err)
     }
 

@@ -7,7 +7,7 @@
 //! ```
 //! In a sorted tree, a child's entries sort at or above its separator, and those of earlier children sort below it. A
 //! separator of [`SEPARATOR_BYTES_MAX`] bytes may be truncated, so it cannot place a key that begins with it. The
-//! separator of a first child is never read.
+//! separator of a first child means nothing.
 
 use super::name::PageName;
 use super::{Fault, PageCache};

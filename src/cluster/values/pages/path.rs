@@ -52,8 +52,9 @@ impl Path {
 }
 
 impl Stop {
-    fn body<'a>(&self, node: &'a Node, table: &'a Table) -> &'a [u8] {
-        self.slot.map_or(&node.body, |slot| table.page(slot).and_then(|it| it.get(1..)).unwrap_or_default())
+    /// The body of the stop's node; `None` if the table has released its page since.
+    fn body<'a>(&self, node: &'a Node, table: &'a Table) -> Option<&'a [u8]> {
+        self.slot.map_or(Some(&node.body), |slot| table.page(slot)?.get(1..))
     }
 }
 
@@ -89,7 +90,7 @@ impl Sheaf<'_> {
     }
 
     /// Gives the key at the end of a path a new entry, or removes it. If that is declined, the path's visits no longer
-    /// count, since the caller will make them again.
+    /// count, since the caller will visit those pages again.
     pub(super) fn put_in_place(
         &self,
         (node, order): (&Node, Order),
@@ -138,7 +139,7 @@ impl Sheaf<'_> {
         entry.iter().for_each(|entry| write_prefixed(items, entry));
         let mut item = 0..items.len();
         for parent in above.iter().rev() {
-            let (before, siblings) = (stop.body(node, table).len(), parent.body(node, table));
+            let (before, siblings) = (stop.body(node, table)?.len(), parent.body(node, table)?);
             let after = before - stop.bytes.len() + item.len();
             // A small page is merged with a neighbour, if it has one.
             let bytes_min = if parent.bytes.len() == siblings.len() { 1 } else { (bytes_max / 4).max(1) };

@@ -4,7 +4,7 @@
 //! changes. [`PageCache`](super::PageCache) owns the table, and enforces the limits.
 
 use super::name::{self, PageName};
-use super::{ENTRY_BYTES, WRITTEN_BYTES_MIN};
+use super::{ENTRY_BYTES, Fault, WRITTEN_BYTES_MIN};
 use bytes::{Bytes, BytesMut};
 use gtstore_engine::lookup::Unordered;
 use std::collections::BTreeMap;
@@ -44,9 +44,17 @@ struct Slot {
     number: u64,
     /// The page as the source has given it.
     stored: Option<Bytes>,
-    /// Whether the page has been counted toward the bytes that the step reads.
-    is_counted: bool,
+    asked: Asked,
     change: Option<Change>,
+}
+
+/// Whether the source has been asked for a page. It is then counted toward the bytes that the step reads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Asked {
+    Never,
+    Answered,
+    /// The page was not in memory. That cannot change during the step.
+    Late,
 }
 
 struct Change {
@@ -83,7 +91,7 @@ impl Table {
         }
         let (collection, number) = (self.latest, number & name::NUMBER_MAX);
         *self.collections[collection].slots.or_default(number).get_or_insert_with(|| {
-            self.slots.push(Slot { collection, number, stored: None, is_counted: false, change: None });
+            self.slots.push(Slot { collection, number, stored: None, asked: Asked::Never, change: None });
             SlotId(self.slots.len() - 1)
         })
     }
@@ -95,10 +103,11 @@ impl Table {
         key
     }
 
-    /// Notes that a page has been counted as read, and keeps `stored` for further visits.
-    pub(super) fn note_read(&mut self, slot: SlotId, stored: Option<Bytes>) {
+    /// Notes the source's answer for a page, and keeps the page for further visits.
+    pub(super) fn note_read(&mut self, slot: SlotId, page: Result<Bytes, Fault>) {
         let slot = &mut self.slots[slot.0];
-        (slot.stored, slot.is_counted) = (stored, true);
+        slot.asked = if page == Err(Fault::Later) { Asked::Late } else { Asked::Answered };
+        slot.stored = page.ok();
     }
 
     /// Drops the source's copy of a page, which a further visit must then ask for again.
@@ -142,10 +151,11 @@ impl Table {
                 Undo::Swap(slot, before) => drop(self.swap(slot, before)),
                 Undo::Edit { slot, inserted, replaced_bytes } => {
                     let (weight, start) = (self.weight(slot), self.replaced.len() - replaced_bytes);
-                    if let Some(Change { content: Content::Edited(page), .. }) =
-                        &mut self.slots[slot.0].change
-                    {
-                        replace(page, inserted, &self.replaced[start..]);
+                    match &mut self.slots[slot.0].change {
+                        Some(Change { content: Content::Edited(page), .. }) => {
+                            replace(page, inserted, &self.replaced[start..]);
+                        }
+                        Some(_) | None => debug_assert!(false, "the later changes of the page are undone"),
                     }
                     self.replaced.truncate(start);
                     self.written_bytes = self.written_bytes - weight + self.weight(slot);
@@ -191,8 +201,8 @@ impl Table {
         self.slots[slot.0].change.is_some() || self.slots[slot.0].stored.is_some()
     }
 
-    pub(super) fn is_counted(&self, slot: SlotId) -> bool {
-        self.slots[slot.0].is_counted
+    pub(super) fn asked(&self, slot: SlotId) -> Asked {
+        self.slots[slot.0].asked
     }
 
     /// A page's present bytes; `None` if it is deleted or not known.

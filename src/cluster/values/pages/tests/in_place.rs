@@ -110,6 +110,14 @@ fn a_step_asks_for_each_page_once() {
 }
 
 #[test]
+fn a_step_asks_once_for_a_page_that_is_on_disk() {
+    let mut shard = ranking();
+    shard.cool();
+    shard.run_together(&vec![("ZSCORE z member7".to_owned(), false); 300]);
+    assert_eq!(shard.asked.take().len(), 1);
+}
+
+#[test]
 fn a_long_step_keeps_no_more_of_the_pages_that_it_scans_than_a_short_one() {
     let limits = StepLimits::long(Level::ELEVEN, 64 << 20).unwrap();
     let (mut shard, line) =
