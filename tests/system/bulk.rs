@@ -3,9 +3,12 @@
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
 use gtstore::client::{
-    Conflict, Credentials, Durability, Error, ErrorKind, Op, Reason, Routing, Store, StoreOptions,
-    Transaction, Written,
+    Action, Condition, Conflict, Credentials, Durability, Error, ErrorKind, Op, Reason, Routing, Store,
+    StoreOptions, Transaction, Written,
 };
+use gtstore_protocol::wire::client::Rejection;
+use gtstore_protocol::wire::client::bundle::BundledPut;
+use gtstore_protocol::wire::peer::Address;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
@@ -63,6 +66,21 @@ fn a_key_that_cannot_be_written_fails_with_its_own_error_and_fails_no_other() {
     assert_eq!((error.kind, error.reason), (ErrorKind::Conflict, Some(Reason::HELD)), "{error}");
     assert!(bundled(&outcomes) > 0);
     assert_stored(&mut store, &keys[1..]);
+}
+
+#[test]
+fn a_bundle_with_a_key_twice_or_with_a_reserved_key_is_refused_whole() {
+    let cluster = Cluster::new(1, 1);
+    cluster.create_strong("strong", Durability::Os);
+    let put =
+        |key: &'static [u8]| BundledPut { key: key.into(), value: "v".into(), ttl_ms: None, saved: None };
+    for (keyspace, second) in [("default", &b"k"[..]), ("strong", b"k"), ("strong", Address::PREFIX)] {
+        let action = Action::Bundle { quorum: 0, puts: vec![put(b"k"), put(second)] };
+        let mut store = cluster.store_in(keyspace, 0);
+        let call = gtstore::client::Command::new(Condition::Always, action).call(store.item("k", 0));
+        assert_eq!(store.call(call).unwrap_err().reason, Some(Rejection::BadCommand.into()));
+        assert_eq!(store.get("k").unwrap().value(), None);
+    }
 }
 
 #[test]

@@ -32,6 +32,8 @@ pub(crate) struct Globals {
     pub(crate) store: StoreOptions,
     pub(crate) login: config::Choice,
     pub(crate) format: Format,
+    /// Whether `--routing` was given, with the command or when its shell was started.
+    pub(crate) has_routing: bool,
 }
 
 /// A command that takes over the terminal, or describes all commands.
@@ -116,6 +118,7 @@ impl Default for Globals {
             store: StoreOptions::new(MANAGER_DEFAULT),
             login: config::Choice::default(),
             format: Format::Table,
+            has_routing: false,
         }
     }
 }

@@ -60,7 +60,7 @@ pub(crate) fn parse(args: &[String], inherited: &Globals) -> Result<Parsed, Fail
         globals.store.r = replicas(&given, "r")?.unwrap_or(globals.store.r);
         globals.store.w = replicas(&given, "w")?.unwrap_or(globals.store.w);
     }
-    if command.is_bulk && !given.has("routing") && globals.store.routing == Routing::Forwarder {
+    if command.is_bulk && !globals.has_routing {
         globals.store.routing = Routing::Direct;
     }
     Ok(Parsed::Run(Box::new(globals), Box::new(command)))
@@ -215,6 +215,7 @@ fn globals(given: &Arguments<'_>, inherited: &Globals) -> Result<Globals, Failur
         globals.store.keyspace = name;
     }
     globals.format = given.value("output", "table, json or plain")?.unwrap_or(globals.format);
+    globals.has_routing |= given.has("routing");
     let store = &mut globals.store;
     store.timeout_ms =
         given.within("timeout-ms", "milliseconds", REQUEST_TTL_MS_MAX)?.unwrap_or(store.timeout_ms);

@@ -48,6 +48,21 @@ fn globals_may_stand_before_or_after_the_command() {
 }
 
 #[test]
+fn bulk_work_is_routed_directly_unless_the_command_or_its_shell_says_otherwise() {
+    let routing = |line: &str, shell: &Globals| match parse(&args(line), shell) {
+        Ok(Parsed::Run(globals, _)) => globals.store.routing,
+        _ => panic!("{line}"),
+    };
+    let (plain, forwarding) = (Globals::default(), run("--routing forwarder get k").0);
+    assert_eq!(
+        [routing("import f", &plain), routing("get k", &plain)],
+        [Routing::Direct, Routing::Forwarder]
+    );
+    assert_eq!(routing("backup restore d --routing forwarder", &plain), Routing::Forwarder);
+    assert_eq!(routing("import f", &forwarding), Routing::Forwarder);
+}
+
+#[test]
 fn the_short_forms_are_commands() {
     assert_eq!([words("--put K --val V"), words("--get K")], ["--put: K", "--get: K"]);
     assert!(parsed("--put K").is_err());

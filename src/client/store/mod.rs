@@ -371,18 +371,18 @@ impl Store {
     /// import or export skip keys.
     #[doc(hidden)]
     pub fn insisting<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
-        self.client.insist(true);
+        let before = self.client.insist(true);
         let done = work(self);
-        self.client.insist(false);
+        self.client.insist(before);
         done
     }
 
     /// Runs `work` with puts that lose against every other write of their key. It is only for `lww` keyspaces.
     #[doc(hidden)]
     pub fn yielding<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
-        self.yields = true;
+        let before = std::mem::replace(&mut self.yields, true);
         let done = work(self);
-        self.yields = false;
+        self.yields = before;
         done
     }
 
@@ -390,9 +390,9 @@ impl Store {
     /// forwarder. The answers to those puts have no context.
     #[doc(hidden)]
     pub fn loading<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
-        self.client.bundle_puts(self.options.routing != Routing::Forwarder);
+        let before = self.client.bundle_puts(self.options.routing != Routing::Forwarder);
         let done = self.insisting(work);
-        self.client.bundle_puts(false);
+        self.client.bundle_puts(before);
         done
     }
 

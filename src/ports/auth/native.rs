@@ -74,7 +74,7 @@ pub fn permit_write(
 fn permit_bundle(caller: &Caller, keyspace: &str, puts: &[BundledPut]) -> Result<(), Refusal> {
     // A rate limit is applied request by request, so that a bundle could exceed it many times over.
     if caller.has_limits() {
-        let need = "bundles of puts, which no user with a rate limit has".to_owned();
+        let need = "to send bundles of puts while it has a rate limit".to_owned();
         return Err(Refusal::Lacks { user: caller.name().to_owned(), need });
     }
     let each = |decide: &dyn Fn(&'static str, &[Need<'_>]) -> Result<(), Refusal>| {

@@ -12,10 +12,10 @@ use crate::env::Env;
 use crate::replica::WriteName;
 use crate::traffic::Served;
 use bytes::Bytes;
-use gtstore_engine::{Loaded, Prefetch};
+use gtstore_engine::{HashedKey, Loaded, Prefetch};
 use gtstore_protocol::limits::{PREFETCHED_KEYS, REPLICAS_MAX};
 use gtstore_protocol::ring::Level;
-use gtstore_protocol::types::Instant;
+use gtstore_protocol::types::{Instant, Shard};
 use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_protocol::wire::client::bundle::{BundledPut, Fate};
 use gtstore_protocol::wire::client::{
@@ -69,10 +69,14 @@ pub(super) fn check(request: &RequestRef<'_>, puts: &[BundledPut], env: &Env) ->
             && !is_reserved(&put.key)
             && put.saved.is_none_or(|(_, version)| may_restore && version != 0)
     };
+    // Comparing hashes is enough, because a client sends the puts of a refused bundle one by one.
+    let mut hashes: Vec<_> = puts.iter().map(|put| HashedKey::new(Shard::default(), &put.key).hash).collect();
+    hashes.sort_unstable();
     let is_valid = table.level >= Level::ELEVEN
         && request.is_bundle()
         && puts.first().is_some_and(|first| first.key == request.key)
-        && puts.iter().all(is_plain);
+        && puts.iter().all(is_plain)
+        && hashes.is_sorted_by(|a, b| a < b);
     if is_valid { Ok(()) } else { Err(Rejection::BadCommand) }
 }
 

@@ -5,7 +5,7 @@
 //!            '--cannot be bundled--> a call by itself <--not stored, or the bundle fails--'
 //! ```
 //! A bundle is an ordinary write of this machine. A put that leaves it keeps the bundle's operation id and stamp, so
-//! nodes take it for a retry. Every error that a caller sees is therefore that of its own key.
+//! nodes take it for a retry. So a key that cannot be written fails with its own error, and fails no other.
 
 use super::row::{Applied, Job, Owner, Row, RowId};
 use super::{Client, write_job};
@@ -16,7 +16,7 @@ use crate::ring::{Level, Slot, Table};
 use crate::types::{Instant, KeyspaceId, NodeId, Now, SectorId, Shard, Stamp};
 use crate::version::{Content, Context};
 use crate::wire::client::bundle::{BundledPut, Fate};
-use crate::wire::client::{Action, Command, Condition, Payload, Rejection, Terms, Write};
+use crate::wire::client::{Action, Command, Condition, Payload, Rejection, Terms};
 use crate::wire::peer::Address;
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
@@ -28,8 +28,8 @@ pub(super) struct Bundles {
     /// A bundle has been refused for a reason that lasts, such as the user's rate limit. No further one is sent.
     is_refused: bool,
     gathered: Option<Gathered>,
-    /// The calls in each bundle, in the order of its puts, by the number in its [`Owner::Bundle`].
-    sent: BTreeMap<u64, Vec<CallId>>,
+    /// The bundles in flight, by the numbers in their [`Owner::Bundle`].
+    sent: BTreeMap<u64, Sent>,
     last: u64,
     /// The number of calls that are gathered or in a bundle.
     pub(super) calls: usize,
@@ -51,6 +51,13 @@ struct Shared {
     timeout_ms: u32,
     insists: bool,
     yields: bool,
+}
+
+/// The puts of a bundle in their order, and the terms with which each would travel by itself, without its key.
+#[derive(Debug, Default)]
+struct Sent {
+    members: Vec<Member>,
+    plain: Terms,
 }
 
 type Member = (CallId, BundledPut);
@@ -128,8 +135,8 @@ impl Client {
         let found =
             self.route.table().and_then(|table| Some((table, table.keyspace(&shared.terms.keyspace)?.0)));
         let (groups, alone) = match found {
-            // A keyspace with limits is checked request by request, so that a bundle could take it beyond its bound.
-            Some((table, id)) if table.level >= Level::ELEVEN && !table.limits.contains_key(&id) => {
+            // A bound is checked request by request, so a bundle could take a small keyspace far beyond it.
+            Some((table, id)) if table.level >= Level::ELEVEN && table.limits_of(id).bytes_max == 0 => {
                 self.sort_out(now, (table, id), puts)
             }
             Some(_) => (BTreeMap::new(), puts),
@@ -198,13 +205,13 @@ impl Client {
         if members.len() < 2 {
             return members.into_iter().for_each(|member| self.send_alone(now, shared, member, out));
         }
-        let (calls, puts): (Vec<_>, Vec<_>) = members.into_iter().unzip();
+        let puts: Vec<_> = members.iter().map(|(_, put)| put.clone()).collect();
         let (key, bytes) = (puts[0].key.clone(), puts.iter().map(BundledPut::bytes).sum());
         let command = Command::new(Condition::Always, Action::Bundle { quorum: shared.terms.quorum, puts });
         let terms = Terms { key, ..shared.terms.clone() }.for_command();
         let job = write_job(terms, Content::Value(command.encoded()), None, None);
         self.bundles.last += 1;
-        self.bundles.sent.insert(self.bundles.last, calls);
+        self.bundles.sent.insert(self.bundles.last, Sent { members, plain: shared.terms.clone() });
         self.begin_gathered(now, shared, Owner::Bundle(self.bundles.last), (job, bytes), out);
     }
 
@@ -239,12 +246,12 @@ impl Client {
         outcome: Outcome,
         out: &mut Vec<Output>,
     ) -> bool {
-        let calls = self.bundles.sent.remove(&number).unwrap_or_default();
-        self.bundles.calls -= calls.len();
+        let Sent { members, plain } = self.bundles.sent.remove(&number).unwrap_or_default();
+        self.bundles.calls -= members.len();
         let told = outcome.and_then(|answer| {
             let fates = match answer {
                 Answer::Found { values, by, .. } => {
-                    Fate::decode(&values, calls.len()).map(|fates| (fates, by))
+                    Fate::decode(&values, members.len()).map(|fates| (fates, by))
                 }
                 Answer::Stored { .. } | Answer::Missing { .. } | Answer::Told(_) => None,
             };
@@ -253,7 +260,7 @@ impl Client {
         });
         let (left, wake): (Vec<_>, _) = match told {
             Ok((fates, by)) => {
-                for (&call, _) in calls.iter().zip(&fates).filter(|(_, fate)| **fate == Fate::Stored) {
+                for (&(call, _), _) in members.iter().zip(&fates).filter(|(_, fate)| **fate == Fate::Stored) {
                     let outcome = Ok(Answer::Stored { context: Context::default(), by: by.clone() });
                     out.push(Output::Done { call, outcome });
                 }
@@ -266,46 +273,40 @@ impl Client {
             }
             Err(error) if error.may_pass() && !self.may_restart(now, row) => {
                 let error = self.with_distance(error);
-                out.extend(calls.into_iter().map(|call| Output::Done { call, outcome: Err(error.clone()) }));
+                out.extend(
+                    members.into_iter().map(|(call, _)| Output::Done { call, outcome: Err(error.clone()) }),
+                );
                 return false;
             }
             Err(error) => {
                 self.bundles.is_refused |= !error.may_pass();
                 let fate = Fate::unapplied(row.intent() == Intent::WriteMaybeApplied);
-                (vec![fate; calls.len()], if error.may_pass() { self.restart_at(now) } else { now.mono })
+                (vec![fate; members.len()], if error.may_pass() { self.restart_at(now) } else { now.mono })
             }
         };
-        self.split(row, calls.into_iter().zip(left), wake);
+        for (member, fate) in members.into_iter().zip(left).filter(|(_, fate)| *fate != Fate::Stored) {
+            let alone = row.of_put(member, &plain, fate).anew(wake);
+            self.bytes += alone.bytes;
+            self.last_row += 1;
+            self.park(RowId(self.last_row), alone);
+        }
         true
     }
+}
 
-    /// Gives each put of a bundle that is not stored a row of its own, which goes on at `wake`.
-    fn split(&mut self, bundle: &Row, fates: impl Iterator<Item = (CallId, Fate)>, wake: Instant) {
-        let Job::Write { terms, write, applied } = &bundle.job else { return };
-        let Content::Value(encoded) = &write.content else { return };
-        let Ok(Command { action: Action::Bundle { quorum, puts }, .. }) = Command::decode(encoded.clone())
-        else {
-            return;
-        };
-        let plain = Terms { quorum, ..terms.clone() };
-        for ((call, fate), put) in fates.zip(puts).filter(|((_, fate), _)| *fate != Fate::Stored) {
-            let applied = match applied {
-                Applied::Maybe if fate == Fate::Untouched && write.attempt == 0 => Applied::No,
-                Applied::Unsent | Applied::No | Applied::Maybe => *applied,
-            };
-            let (terms, content) = request_of(&put, &plain);
-            let write = Write { content, ttl_ms: put.ttl_ms, ..write.clone() };
-            let row = Row {
-                owner: Owner::Caller(call),
-                job: Job::Write { terms, write, applied },
-                bytes: put.bytes(),
-                shares_name: applied != Applied::Unsent,
-                ..bundle.clone()
-            };
-            self.bytes += row.bytes;
-            self.last_row += 1;
-            self.park(RowId(self.last_row), row.anew(wake));
+impl Row {
+    /// The row with which a put of this bundle goes on by itself.
+    fn of_put(&self, (call, put): Member, plain: &Terms, fate: Fate) -> Self {
+        let mut row = Self { owner: Owner::Caller(call), bytes: put.bytes(), ..self.clone() };
+        if let Job::Write { terms, write, applied } = &mut row.job {
+            (*terms, write.content) = request_of(&put, plain);
+            write.ttl_ms = put.ttl_ms;
+            row.shares_name = *applied != Applied::Unsent;
+            if *applied == Applied::Maybe && fate == Fate::Untouched && write.attempt == 0 {
+                *applied = Applied::No;
+            }
         }
+        row
     }
 }
 

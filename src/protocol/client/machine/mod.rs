@@ -157,10 +157,10 @@ impl Client {
     }
 
     /// Sets whether new calls are retried for [`INSIST_MS`] while nodes are down or overloaded. For import and
-    /// export, which can wait longer than an interactive user.
+    /// export, which can wait longer than an interactive user. Returns the previous setting.
     #[doc(hidden)]
-    pub fn insist(&mut self, insists: bool) {
-        self.insists = insists;
+    pub fn insist(&mut self, insists: bool) -> bool {
+        std::mem::replace(&mut self.insists, insists)
     }
 
     /// Sets whether new puts lose against every other write of their key, earlier or later. A restore into a
@@ -172,10 +172,10 @@ impl Client {
     }
 
     /// Sets whether new puts may share a request. Those that are made before the next tick then travel in bundles, and
-    /// their answers have no context. For import and restore.
+    /// their answers have no context. For import and restore. Returns the previous setting.
     #[doc(hidden)]
-    pub fn bundle_puts(&mut self, bundles: bool) {
-        self.bundles.is_on = bundles;
+    pub fn bundle_puts(&mut self, bundles: bool) -> bool {
+        std::mem::replace(&mut self.bundles.is_on, bundles)
     }
 
     /// Sets whether a request waits at a silent server until its deadline. That is for requests or replies that may

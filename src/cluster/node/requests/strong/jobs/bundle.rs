@@ -56,6 +56,10 @@ impl Leader {
         if wrong_clock.is_some() || !attempt.fits(keys.iter().flatten()) {
             keys.clear();
         }
+        for used in keys.iter().flatten() {
+            env.count_load(used.shard);
+            env.note_use(used.shard, used.key());
+        }
         let unapplied = Fate::unapplied(call.may_be_applied);
         let fate = |at| if matches!(keys.get(at), Some(Some(_))) { Fate::Stored } else { unapplied };
         let (replies, is_new) = (Fate::encode((0..puts.len()).map(fate)), keys.iter().any(Option::is_some));
