@@ -21,31 +21,31 @@ const HEAD_BYTES: usize = 12;
 /// Commands on keys that must take effect in their order.
 #[derive(Clone, Debug, Default)]
 pub struct Commands {
-    pub(super) bytes: Vec<u8>,
+    bytes: Vec<u8>,
     /// The hash slot of each key that the commands name.
-    pub(super) slots: Vec<u16>,
-    pub(super) entries: Vec<Entry>,
+    slots: Vec<u16>,
+    entries: Vec<Entry>,
     /// The text of each script, with the position of its entry. A batch normally names a script by its digest alone.
     texts: Vec<(usize, Bytes)>,
     /// The entries before this one are done.
-    pub(super) first: usize,
+    first: usize,
     /// The entries before this one must not be [scattered](super::Scatter) again.
-    pub(super) in_order_until: usize,
+    in_order_until: usize,
 }
 
 /// One command, or one MULTI.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Entry {
-    pub(super) name: &'static str,
+struct Entry {
+    name: &'static str,
     /// Where the entry ends in the `bytes` and in the `slots` of its [`Commands`].
-    pub(super) end: (usize, usize),
+    end: (usize, usize),
     /// The length of the entry's longest key; `usize::MAX` if the entry may not be in any batch.
-    pub(super) key_bytes: usize,
-    pub(super) writes: bool,
-    pub(super) grows: bool,
-    pub(super) needs_time: bool,
+    key_bytes: usize,
+    writes: bool,
+    grows: bool,
+    needs_time: bool,
     /// Whether a limit has refused the command when it was sent alone.
-    pub(super) needs_batch: bool,
+    needs_batch: bool,
 }
 
 /// The conditions that decide whether a command can be sent in a batch with others.
@@ -308,6 +308,57 @@ impl Commands {
         (run.count > 0).then_some(run)
     }
 
+    /// The group of each of the leading reads whose keys have only one.
+    pub(super) fn groups_of_reads(&self, terms: Terms, group_of: impl Fn(u16) -> SectorId) -> Vec<SectorId> {
+        let group_at = |at: usize| {
+            let (entry, _, slots) = self.entry_at(at).filter(|_| self.first >= self.in_order_until)?;
+            let group = group_of(*slots.first()?);
+            let is_plain = !entry.writes && entry.key_bytes <= terms.key_bytes_max;
+            (is_plain && slots[1..].iter().all(|&slot| group_of(slot) == group)).then_some(group)
+        };
+        (0..).map_while(group_at).collect()
+    }
+
+    /// Makes the first `count` commands go one run after the other.
+    pub(super) fn keep_in_order(&mut self, count: usize) {
+        self.in_order_until = self.first + count;
+    }
+
+    /// Adds the command at index `at` of `other`, which must be no script.
+    pub(super) fn push_copy(&mut self, other: &Self, at: usize) {
+        let Some((&entry, bytes, slots)) = other.entry_at(at) else { return };
+        self.bytes.extend_from_slice(bytes);
+        self.slots.extend_from_slice(slots);
+        self.entries.push(Entry { end: self.end(), ..entry });
+    }
+
+    /// Adds the command that asks for the versions of the keys of the read at index `at` of `other`. Fails for a MULTI,
+    /// and for a read whose reply does not follow from the values of the keys that it names.
+    pub(super) fn push_versions(&mut self, other: &Self, at: usize) -> Option<()> {
+        let ((&entry, bytes, slots), start) = (other.entry_at(at)?, self.bytes.len());
+        if matches!(Verb::of(*bytes.first()?)?, Verb::Get | Verb::MGet) {
+            self.bytes.extend_from_slice(bytes);
+            self.bytes[start] = Verb::Versions as u8;
+        } else {
+            let call = other
+                .call_at(at)
+                .filter(|call| !call.reaches() && !call.spec.flags.has(Flags::UNVERSIONED))?;
+            self.put_head(Verb::Versions, call.keys().count());
+            call.keys().for_each(|key| self.put_word(key));
+        }
+        self.slots.extend_from_slice(slots);
+        self.entries.push(Entry { end: self.end(), ..entry });
+        Some(())
+    }
+
+    /// The command at this index among those that are not done, with its bytes and its hash slots.
+    fn entry_at(&self, at: usize) -> Option<(&Entry, &[u8], &[u16])> {
+        let at = self.first + at;
+        let entry = self.entries.get(at)?;
+        let start = at.checked_sub(1).map_or((0, 0), |last| self.entries[last].end);
+        Some((entry, &self.bytes[start.0..entry.end.0], &self.slots[start.1..entry.end.1]))
+    }
+
     /// Where the first command begins in `bytes` and in `slots`.
     #[inline]
     fn start(&self) -> (usize, usize) {
@@ -353,13 +404,13 @@ impl Commands {
     }
 
     #[inline]
-    pub(super) fn put_head(&mut self, verb: Verb, count: usize) {
+    fn put_head(&mut self, verb: Verb, count: usize) {
         self.bytes.push(verb as u8);
         self.bytes.extend_from_slice(&length(count));
     }
 
     #[inline]
-    pub(super) fn put_word(&mut self, word: &[u8]) {
+    fn put_word(&mut self, word: &[u8]) {
         self.bytes.extend_from_slice(&length(word.len()));
         self.bytes.extend_from_slice(word);
     }

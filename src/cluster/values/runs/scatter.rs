@@ -9,9 +9,9 @@
 //! So all such reads take effect at that instant, in their order. The first run takes effect earlier, in the first
 //! round, and needs no check.
 
-use super::commands::Entry;
-use super::{Commands, Terms, Verb};
+use super::{Commands, Terms};
 use crate::batch::{Held, take_reply};
+use crate::expiring::is_expiring;
 use crate::reply::{Fate, Reply};
 use bytes::Bytes;
 use gtstore_protocol::types::SectorId;
@@ -57,16 +57,7 @@ impl Scatter {
         terms: Terms,
         group_of: impl Fn(u16) -> SectorId,
     ) -> Option<(Self, Vec<Commands>)> {
-        let group_at = |at: usize| {
-            let (entry, _, slots) = commands.entry_at(at)?;
-            let group = group_of(*slots.first()?);
-            let is_plain = !entry.writes && entry.key_bytes <= terms.key_bytes_max;
-            (is_plain && slots[1..].iter().all(|&slot| group_of(slot) == group)).then_some(group)
-        };
-        if commands.first < commands.in_order_until {
-            return None;
-        }
-        let mut groups = Vec::from_iter((0..).map_while(group_at));
+        let mut groups = commands.groups_of_reads(terms, group_of);
         let has_enough_runs =
             |groups: &[SectorId]| groups.chunk_by(|a, b| a == b).nth(RUNS_MIN - 1).is_some();
         if !has_enough_runs(&groups) {
@@ -102,14 +93,16 @@ impl Scatter {
     pub fn take_replies(&mut self, part: usize, count: usize, mut encoded: Bytes) {
         let reads = self.reads.iter_mut().enumerate().filter(|(_, read)| read.part == part);
         for (at, read) in reads.take(count / 2) {
-            let Reply::Bulk(versions) = take_reply(&mut encoded) else { return };
-            let rest = encoded.clone();
+            let (versions, rest) = (take_reply(&mut encoded), encoded.clone());
             if take_reply(&mut encoded).fate() == Some(Fate::Unknown) {
                 return;
             }
             let reply = rest.slice(..rest.len() - encoded.len());
-            read.state =
-                if at < self.first_run { State::Valid(reply) } else { State::Answered { versions, reply } };
+            read.state = match versions {
+                _ if at < self.first_run => State::Valid(reply),
+                Reply::Bulk(versions) => State::Answered { versions, reply },
+                _ => return,
+            };
         }
     }
 
@@ -147,7 +140,7 @@ impl Scatter {
             State::Unanswered => None,
         });
         let replies = Vec::from_iter(valid);
-        commands.in_order_until = commands.first + self.reads.len();
+        commands.keep_in_order(self.reads.len());
         (replies.len(), replies.concat().into())
     }
 
@@ -157,48 +150,16 @@ impl Scatter {
     }
 }
 
-impl Commands {
-    /// The command at this index among those that are not done, with its bytes and its hash slots.
-    fn entry_at(&self, at: usize) -> Option<(&Entry, &[u8], &[u16])> {
-        let at = self.first + at;
-        let entry = self.entries.get(at)?;
-        let start = at.checked_sub(1).map_or((0, 0), |last| self.entries[last].end);
-        Some((entry, &self.bytes[start.0..entry.end.0], &self.slots[start.1..entry.end.1]))
-    }
-
-    /// Adds a command of `other`, which must be no script.
-    fn push_copy(&mut self, other: &Self, at: usize) {
-        let Some((&entry, bytes, slots)) = other.entry_at(at) else { return };
-        self.bytes.extend_from_slice(bytes);
-        self.slots.extend_from_slice(slots);
-        self.entries.push(Entry { end: (self.bytes.len(), self.slots.len()), ..entry });
-    }
-
-    /// Adds the command that asks for the versions of the keys of a read in `other`. Fails for a MULTI, and for a read
-    /// that may use keys which it does not name.
-    fn push_versions(&mut self, other: &Self, at: usize) -> Option<()> {
-        let ((&entry, bytes, slots), start) = (other.entry_at(at)?, self.bytes.len());
-        if matches!(Verb::of(*bytes.first()?)?, Verb::Get | Verb::MGet) {
-            self.bytes.extend_from_slice(bytes);
-            self.bytes[start] = Verb::Versions as u8;
-        } else {
-            let call = other.call_at(at).filter(|call| !call.reaches())?;
-            self.put_head(Verb::Versions, call.keys().count());
-            call.keys().for_each(|key| self.put_word(key));
-        }
-        self.slots.extend_from_slice(slots);
-        self.entries.push(Entry { end: (self.bytes.len(), self.slots.len()), ..entry });
-        Some(())
-    }
-}
-
-/// The reply to [`Verb::Versions`]. It differs after any change of one of the keys, even if that was undone.
+/// The reply to [`Verb::Versions`](super::Verb::Versions). It differs after any change of one of the keys' values, even
+/// if that was undone. It is nil for a hash with expiring fields, since those go without a new version.
 pub(super) fn versions<'a>(keys: impl Iterator<Item = &'a Held>) -> Reply {
-    let mut bytes = Vec::with_capacity(2 * size_of::<u64>());
+    let mut bytes = Vec::with_capacity(size_of::<u64>() + 1);
     for Held { stored, version } in keys {
-        // Other protocols change an expiry without making a new version. No expiry is 0.
-        let expiry_ms = stored.as_ref().map_or(0, |stored| stored.expiry_ms.unwrap_or(u64::MAX));
-        bytes.extend_from_slice([*version, expiry_ms].map(u64::to_le_bytes).as_flattened());
+        if stored.as_ref().is_some_and(|stored| is_expiring(stored.kind, &stored.bytes)) {
+            return Reply::Nil;
+        }
+        bytes.extend_from_slice(&version.to_le_bytes());
+        bytes.push(stored.is_some().into());
     }
     Reply::Bulk(bytes.into())
 }
@@ -231,8 +192,8 @@ mod tests {
         Scatter::new(commands, TERMS, SectorId)
     }
 
-    /// Runs a part at a leader where each key holds its own name, and has the version that `version_of` gives. A key
-    /// without a version is locked.
+    /// Runs a part at a leader where each string holds its own name. A key has the version that `version_of` gives,
+    /// and is locked if it has none.
     fn run(part: &Commands, version_of: fn(&[u8]) -> Option<u64>) -> Progress {
         let Some(run) = part.run(TERMS, SectorId) else { return Progress::default() };
         let mut draft = Draft::default();
@@ -240,7 +201,11 @@ mod tests {
         let Action::Redis { batch, writes: false, .. } = draft.seal(7) else { panic!() };
         let batch = Batch::decode(&batch).unwrap();
         let held = |BatchKey { key, .. }: &BatchKey| {
-            let stored = Some(Stored { kind: Kind::String, bytes: key.clone(), expiry_ms: None });
+            let (kind, bytes) = match &key[..] {
+                b"expiring" => (Kind::Hash, crate::expiring::wrap(None, b"fields")),
+                _ => (Kind::String, key.clone()),
+            };
+            let stored = Some(Stored { kind, bytes, expiry_ms: None });
             version_of(key).map(|version| Held { stored, version })
         };
         let (now, planted) = (WallMs(1000), Planted::NONE);
@@ -294,11 +259,17 @@ mod tests {
     }
 
     #[test]
-    fn reads_end_at_a_write_and_at_a_command_with_keys_of_other_groups() {
+    fn reads_end_at_a_write_and_at_a_command_that_cannot_be_checked() {
         assert_ne!(hash_slot(b"a"), hash_slot(b"b"));
-        for third in
-            ["SET a 1", "MGET a b", "SORT_RO a BY w*", "GETEX a", &format!("GET {}", "k".repeat(101))]
-        {
+        for third in [
+            "SET a 1",
+            "MGET a b",
+            "SORT_RO a BY w*",
+            "GETEX a",
+            "PTTL a",
+            "XPENDING a g",
+            &format!("GET {}", "k".repeat(101)),
+        ] {
             assert!(scatter(&commands(&format!("GET a;GET b;{third};GET b;GET a"))).is_none(), "{third}");
         }
         assert!(scatter(&commands("GET a;GET b;GET b;GET a")).is_none());
@@ -306,10 +277,17 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_has_come_and_gone_or_has_another_expiry_has_other_versions() {
-        let value = |expiry_ms| Some(Stored { kind: Kind::String, bytes: Bytes::new(), expiry_ms });
-        let states = [(None, 1), (None, 2), (value(None), 1), (value(Some(5)), 1), (value(None), 2)];
+    fn a_key_that_has_come_and_gone_has_other_versions() {
+        let value = Some(Stored { kind: Kind::String, bytes: Bytes::new(), expiry_ms: None });
+        let states = [(None, 1), (None, 2), (value.clone(), 1), (value, 2)];
         let all = states.map(|(stored, version)| versions([Held { stored, version }].iter()));
         assert!(all.iter().all(|one| all.iter().filter(|&other| other == one).count() == 1));
+    }
+
+    #[test]
+    fn a_hash_with_expiring_fields_is_answered_only_in_the_first_run() {
+        let count = |lines| replies(&mut commands(lines), [|_| Some(1); 2]).len();
+        assert_eq!(count("GET a;GET c;GET b;EXISTS expiring;GET a"), 3);
+        assert_eq!(count("EXISTS expiring;GET a;GET b;GET c"), 4);
     }
 }

@@ -83,7 +83,7 @@ pub(super) const GENERIC: &[Spec] = &[
         .with(Flags::SHORT_REPLY)
         .with(Flags::SHRINKS)
         .with(Flags::TIMES),
-    read("expiretime", 2, ONE, expiry::expiretime),
+    read("expiretime", 2, ONE, expiry::expiretime).with(Flags::UNVERSIONED),
     write("persist", 2, ONE, expiry::persist)
         .with(Flags::SHORT_REPLY)
         .with(Flags::SHRINKS)
@@ -96,9 +96,9 @@ pub(super) const GENERIC: &[Spec] = &[
         .with(Flags::SHORT_REPLY)
         .with(Flags::SHRINKS)
         .with(Flags::TIMES),
-    read("pexpiretime", 2, ONE, expiry::pexpiretime),
-    read("pttl", 2, ONE, expiry::pttl),
-    read("ttl", 2, ONE, expiry::ttl),
+    read("pexpiretime", 2, ONE, expiry::pexpiretime).with(Flags::UNVERSIONED),
+    read("pttl", 2, ONE, expiry::pttl).with(Flags::UNVERSIONED),
+    read("ttl", 2, ONE, expiry::ttl).with(Flags::UNVERSIONED),
     container("object", OBJECT),
     database("keys", 2, Flags::READONLY, Database::Keys),
     database("randomkey", 1, Flags::READONLY, Database::RandomKey),
@@ -111,7 +111,9 @@ const OBJECT: &[Spec] = &[
     read("object|freq", 3, AFTER_SUBCOMMAND, keys::object_freq),
     read("object|help", 2, Keys::None, keys::object_help),
     read("object|idletime", 3, AFTER_SUBCOMMAND, keys::object_idletime),
-    read("object|nextexpiry", 4, AFTER_SUBCOMMAND, keys::object_next_expiry).with(Flags::LEVEL_ELEVEN),
+    read("object|nextexpiry", 4, AFTER_SUBCOMMAND, keys::object_next_expiry)
+        .with(Flags::LEVEL_ELEVEN)
+        .with(Flags::UNVERSIONED),
     read("object|refcount", 3, AFTER_SUBCOMMAND, keys::object_refcount),
 ];
 

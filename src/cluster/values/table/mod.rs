@@ -202,6 +202,8 @@ impl Flags {
     pub const SET: Self = Self(1 << 10);
     /// The command is a write whose reply has no stored value, so that its key can keep the reply for a retry.
     pub const SHORT_REPLY: Self = Self(1 << 16);
+    /// The command's reply may depend on the time or on its key's expiry, which change without a new version.
+    pub const UNVERSIONED: Self = Self(1 << 17);
     /// The command may carry a password.
     pub const SECRET: Self = Self(1 << 11);
     /// The command may go through the whole cluster table, a sector's keys or all sessions, and so is expensive.

@@ -26,14 +26,14 @@ pub(super) const STREAMS: &[Spec] = &[
     container(
         "xinfo",
         &[
-            read("xinfo|consumers", 4, AFTER_SUBCOMMAND, info::consumers),
+            read("xinfo|consumers", 4, AFTER_SUBCOMMAND, info::consumers).with(Flags::UNVERSIONED),
             read("xinfo|groups", 3, AFTER_SUBCOMMAND, info::groups),
             read("xinfo|help", 2, Keys::None, info::help),
             read("xinfo|stream", -3, AFTER_SUBCOMMAND, info::stream),
         ],
     ),
     read("xlen", 2, ONE, entries::xlen),
-    read("xpending", -3, ONE, pending::xpending),
+    read("xpending", -3, ONE, pending::xpending).with(Flags::UNVERSIONED),
     read("xrange", -4, ONE, entries::xrange),
     read("xread", -4, Keys::Streams, xread).with(Flags::BLOCKING),
     // XREADGROUP adds pending entries, but is accepted on a full disk: a stream could not be consumed without it.

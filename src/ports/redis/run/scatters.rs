@@ -87,8 +87,8 @@ impl Scatters {
     pub(super) fn collect(&mut self, PartId { scatter: id, part }: PartId, replies: Option<Replies>) {
         let (open, part) = (&mut self.open[id as usize], part as usize);
         match (replies, open.round) {
-            // The window of a connection expects replies like its earlier ones. Those that exceed it are read again one
-            // run at a time, which stops while the client is behind with reading.
+            // Keep at most `REPLY_BYTES_HIGH`. The dropped reads are repeated one run at a time, which stops while the
+            // client is not reading.
             (Some(Replies::Encoded(count, encoded)), Round::Reading)
                 if part == 0 || open.bytes + encoded.len() <= REPLY_BYTES_HIGH =>
             {
