@@ -99,7 +99,8 @@ impl Table {
                 // The groups that the moves will dissolve keep their leaders until then.
                 let present = self.holder_sets(n);
                 record.retain(|holders, _| present.contains(holders));
-                if demand.sizes.len() > 1 && demand.sizes.len() + record.len() <= DEALT_GROUPS_MAX {
+                let dissolving = record.keys().filter(|&holders| !demand.sizes.contains_key(holders)).count();
+                if demand.sizes.len() > 1 && demand.sizes.len() + dissolving <= DEALT_GROUPS_MAX {
                     let serving = if served.contains(&n) { before.holder_sets(n) } else { BTreeSet::new() };
                     record.extend(demand.deal(n, &serving, &before.leaders));
                 }
