@@ -263,9 +263,12 @@ pub(super) fn land(cx: &mut Context<'_>, reply: Reply) -> Option<Reply> {
             blocked.has_found_nothing = true;
             blocked.sleep(now);
         }
-        // The entries are probably on their way to the consumers that were woken for them. Look again before all that
-        // poll at this instant write.
-        Step::Poll if matches!((&blocked.awaited, &reply), (Awaited::Entries { .. }, Reply::Keyed(_))) => {
+        // The entries are probably on their way to the consumers that were woken for them. Look again later, or all
+        // consumers that poll at this instant would write.
+        Step::Poll
+            if blocked.keyspace.is_some()
+                && matches!((&blocked.awaited, &reply), (Awaited::Entries { .. }, Reply::Keyed(_))) =>
+        {
             blocked.plan(Step::Look, now.after_ms(WAITER_TURN_MS));
         }
         Step::Look | Step::Poll | Step::Check if writes && matches!(reply, Reply::Keyed(_)) => {

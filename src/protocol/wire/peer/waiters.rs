@@ -13,7 +13,7 @@ pub const WAIT_NOTES_MAX: usize = 1024;
 pub const WAIT_GROUP_BYTES_MAX: usize = 1024;
 
 /// What a blocked command waits for.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Awaited {
     /// An element of a list, which goes to one waiter.
     Element,

@@ -117,6 +117,12 @@ impl Line {
         ahead.filter(|(_, waiter)| waiter.is_heard(&self.silent, &is_up)).count()
     }
 
+    /// Whether [`give_turns`](Self::give_turns) could wake a waiter for this ballot, if the key had enough for all.
+    pub fn may_wake(&self, ballot: Ballot) -> bool {
+        let mut looked = self.waiters.values().take(WAITERS_LOOKED_MAX);
+        looked.any(|waiter| waiter.turn.is_none() && waiter.woken_for != Some(ballot))
+    }
+
     /// Wakes the first blocked commands, and reserves the key's `supply` for them up to `until`. `ballot` is that of
     /// the key's last write.
     pub fn give_turns(

@@ -23,14 +23,15 @@ use gtstore_protocol::wire::peer::{Awaited, ClusterReply, PeerRequest, WAIT_NOTE
 use gtstore_values::commands::{Backlog, count_awaited};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 #[derive(Debug, Default)]
 pub struct Waiters {
     lines: BTreeMap<Key, BTreeMap<Purpose, Line>>,
     /// The number of waiters in all lines.
     count: usize,
-    /// The keys whose values or lines have changed since the last [`wake`](Self::wake).
-    changed: BTreeSet<Key>,
+    /// What has changed since the last [`wake`](Self::wake): one line of a key, or else its value.
+    changed: BTreeSet<(Key, Option<Purpose>)>,
     /// When leases and turns are next checked for expiry.
     pub look_at: Option<Instant>,
 }
@@ -39,21 +40,29 @@ pub struct Waiters {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct Purpose {
     keyspace: KeyspaceId,
-    /// What they wait for. The consumers of a group share a queue whatever their counts, so the count here is 0.
-    awaited: Awaited,
+    want: Want,
+}
+
+/// An [`Awaited`] without what differs among the waiters of a queue.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Want {
+    Element,
+    Member,
+    Change,
+    /// Entries for the consumer group with this name.
+    Entries(Bytes),
 }
 
 impl Purpose {
-    /// The queue that a note is about, and how many entries or elements are kept for its waiter.
-    fn of(note: &WaitNote) -> (Self, usize) {
-        let (awaited, count) = match &note.awaited {
+    fn new(keyspace: KeyspaceId, awaited: &Awaited) -> Self {
+        let want = match awaited {
+            Awaited::Element => Want::Element,
+            Awaited::Member => Want::Member,
+            Awaited::Change => Want::Change,
             // A slice would keep the whole receive buffer alive.
-            Awaited::Entries { group, count } => {
-                (Awaited::Entries { group: Bytes::copy_from_slice(group), count: 0 }, *count as usize)
-            }
-            other @ (Awaited::Element | Awaited::Member | Awaited::Change) => (other.clone(), 1),
+            Awaited::Entries { group, .. } => Want::Entries(Bytes::copy_from_slice(group)),
         };
-        (Self { keyspace: note.keyspace, awaited }, count)
+        Self { keyspace, want }
     }
 }
 
@@ -94,7 +103,7 @@ impl Waiters {
     #[inline]
     pub fn note_change(&mut self, key: &[u8]) {
         if let Some((key, _)) = self.lines.get_key_value(key) {
-            self.changed.insert(key.clone());
+            self.changed.insert((key.clone(), None));
         }
     }
 
@@ -107,7 +116,7 @@ impl Waiters {
         waiter: u64,
         env: &Env,
     ) -> usize {
-        let line = self.lines.get(key).and_then(|lines| lines.get(&Purpose { keyspace, awaited }));
+        let line = self.lines.get(key).and_then(|lines| lines.get(&Purpose::new(keyspace, &awaited)));
         let line = line.filter(|_| !env.is_planted(Mutant::OvertakeWaiters));
         line.map_or(0, |line| line.ahead_of(waiter, |node| env.reaches(node)))
     }
@@ -119,8 +128,10 @@ impl Waiters {
             return;
         }
         let mut woken: BTreeMap<Origin, Vec<u64>> = BTreeMap::new();
-        for key in std::mem::take(&mut self.changed) {
-            for line in self.lines.get_mut(&key).into_iter().flatten() {
+        for (key, purpose) in std::mem::take(&mut self.changed) {
+            let Some(lines) = self.lines.get_mut(&key) else { continue };
+            let bound = purpose.as_ref().map_or(Bound::Unbounded, Bound::Included);
+            for line in lines.range_mut::<Purpose, _>((bound, bound)) {
                 let wake = |origin, id| woken.entry(origin).or_default().push(id);
                 review(line, &key, cells, env, wake);
             }
@@ -144,8 +155,8 @@ impl Waiters {
         }
         self.count = 0;
         self.lines.retain(|key, lines| {
-            lines.retain(|_, line| {
-                self.changed.extend(line.expire(now).then(|| key.clone()));
+            lines.retain(|purpose, line| {
+                self.changed.extend(line.expire(now).then(|| (key.clone(), Some(purpose.clone()))));
                 self.count += line.len();
                 line.len() > 0
             });
@@ -171,7 +182,8 @@ impl Waiters {
             self.lines.insert(Key::copy_from_slice(&note.key), BTreeMap::new());
         }
         let Some(lines) = self.lines.get_mut(&note.key) else { return };
-        let (purpose, count) = Purpose::of(note);
+        let purpose = Purpose::new(note.keyspace, &note.awaited);
+        let count = if let Awaited::Entries { count, .. } = note.awaited { count as usize } else { 1 };
         if may_add {
             lines.entry(purpose.clone()).or_default();
         }
@@ -182,8 +194,8 @@ impl Waiters {
                 line.enter(note.waiter, origin, count, us, env.now());
             }
             Some(_) => {}
-            None if env.is_planted(Mutant::KeepConsumersTurn)
-                && matches!(note.awaited, Awaited::Entries { .. }) => {}
+            None if env.is_planted(Mutant::KeepConsumersTurn) && matches!(purpose.want, Want::Entries(_)) => {
+            }
             None => line.leave(note.waiter, origin.node),
         }
         self.count = others + line.len();
@@ -193,14 +205,14 @@ impl Waiters {
         if lines.is_empty() {
             self.lines.remove(&note.key);
         }
-        self.note_change(&note.key);
+        self.changed.insert((note.key.clone(), Some(purpose)));
         self.look_at.get_or_insert(env.now().after_ms(WAITER_TURN_MS));
     }
 }
 
 /// Wakes the waiters of a line for which this node's copy of the key has something.
 fn review(
-    (&Purpose { keyspace, ref awaited }, line): (&Purpose, &mut Line),
+    (&Purpose { keyspace, ref want }, line): (&Purpose, &mut Line),
     key: &Key,
     cells: &Cells,
     env: &mut Env,
@@ -212,12 +224,14 @@ fn review(
     let ballot = env.replica.accepted(hashed.shard, outline.as_ref()).stored.unwrap_or_default();
     let is_flying = |id| matches!(cells[id].state, State::Open(_) | State::Flying { .. });
     let cached = Cached { keyspace, env: RefCell::new(&mut *env) };
-    let supply = match awaited {
-        Awaited::Change => return line.wake_all(ballot, wake),
-        Awaited::Entries { group, .. } => entries_of(key, group, &cached),
+    let supply = match want {
+        Want::Change => return line.wake_all(ballot, wake),
+        Want::Entries(_) if !line.may_wake(ballot) => return,
+        Want::Entries(group) => entries_of(key, group, &cached),
         // A key in flight is reviewed when its flight is decided.
-        Awaited::Element | Awaited::Member if cells.find(hashed).is_some_and(is_flying) => return,
-        Awaited::Element | Awaited::Member => elements_of(key, awaited, &cached),
+        Want::Element | Want::Member if cells.find(hashed).is_some_and(is_flying) => return,
+        Want::Element => elements_of(key, &Awaited::Element, &cached),
+        Want::Member => elements_of(key, &Awaited::Member, &cached),
     };
     let until = env.now().after_ms(WAITER_TURN_MS + 2 * env.traffic.latencies.rounds.ms(env.now()));
     line.give_turns(ballot, supply, until, |node| env.reaches(node), wake);
