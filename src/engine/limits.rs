@@ -69,10 +69,10 @@ pub(crate) const LEAVES_KEYS_MIN: usize = 512;
 /// The sizes of shards, in keys, that are sorted to find a prefix. A smaller shard is walked about as fast as it is
 /// searched. A shard is sorted in one turn, so a larger one would hold the loop too long.
 pub(crate) const ORDER_KEYS: RangeInclusive<usize> = 64..=32_768;
-/// A shard's order is dropped once the handles that have come or gone are more than 1 divided by this number of them.
+/// A shard's order is dropped once more than one in this many of its handles have come or gone.
 pub(crate) const ORDER_TOUCHED_PARTS: usize = 8;
 /// The work after which a page of keys with a prefix ends, counted in the keys that a walk would pass over in that
-/// time: about a millisecond.
+/// time: about a millisecond. A shard that is being sorted is finished first.
 pub(crate) const SEARCH_LOOKS_MAX: usize = 16_384;
 /// Defragmenting the values of memory-only keyspaces takes a pass over all keys. So a pass starts for their sake only
 /// if it can free more than the size of all index entries divided by this number. That is about one byte for each key

@@ -28,9 +28,9 @@ impl Engine {
     }
 
     /// Sorts a shard's keys, or brings their order up to date, so that [`matching`](Self::matching) need not walk it.
-    /// Sorting takes four bytes of memory for each key, and is done only if the index `may_grow`.
-    pub fn prepare_search(&mut self, shard: Shard, search: &mut Search<'_>, may_grow: bool) {
-        self.index.prepare(shard, search, may_grow, self.settings.planted);
+    /// A search that `is_resumed` in the middle of the shard does not sort it.
+    pub fn prepare_search(&mut self, shard: Shard, search: &mut Search<'_>, is_resumed: bool) {
+        self.index.prepare(shard, search, is_resumed, self.settings.planted);
     }
 
     /// A shard's keys with the search's prefix, in index order. They follow the position `after`, which is a hash tag

@@ -37,7 +37,7 @@ pub struct Listing {
 
 /// # Listing keys
 /// Keys are spread by their hash, so they come in no useful order. A prefix is looked up in each shard, so it costs
-/// far less than listing all keys.
+/// far less than listing all keys, up to 32,768 keys in a shard.
 impl Store {
     /// The keys of this store's keyspace that begin with `prefix`, each once, in bounded memory.
     ///

@@ -77,8 +77,8 @@ impl Node {
             self.table().map(|table| table.sector_ids()).into_iter().flatten().skip(first.1.0.into())
         {
             let shard = (id, sector);
-            self.env.replica.prepare_search(shard, &mut search);
             let after = if shard == first { after } else { (0, &b""[..]) };
+            self.env.replica.engine.prepare_search(shard, &mut search, after.0 > 0);
             for Met { key, outline, .. } in self.engine().matching(shard, after, &mut search) {
                 let is_listed = !(id.is_strong() && register::is_reserved(key));
                 if let Some(outline) = outline.as_ref().filter(|_| is_listed) {
@@ -94,7 +94,7 @@ impl Node {
                     return (entries, Some((sector, Key::copy_from_slice(key))));
                 }
             }
-            // Clients demand that each cursor follows the one before, which the first shard's last key may not.
+            // A cursor must advance, and the first shard's last key may be the cursor that this page began at.
             if search.is_spent()
                 && shard != first
                 && let Some(last) = self.engine().last_name(shard)

@@ -7,8 +7,10 @@ use super::Index;
 use super::entry::Entry;
 use super::order::{Order, key_of};
 use super::outline::Outline;
+use super::prefetch::read_ahead;
 use super::shelf::Shelf;
 use crate::limits::{ORDER_KEYS, ORDER_TOUCHED_PARTS, SEARCH_LOOKS_MAX};
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::tag_of;
 use gtstore_protocol::types::Shard;
@@ -67,37 +69,49 @@ impl<'a> Search<'a> {
 }
 
 impl Index {
-    /// Mends a shard's order, or makes one if it `may_grow` and the search would gain from it.
+    /// Mends a shard's order, or makes one if searches would gain from it. A search that `is_resumed` in the middle of
+    /// the shard makes none, since it says nothing about how often the shard is listed.
     pub(crate) fn prepare(
         &mut self,
         shard: Shard,
         search: &mut Search<'_>,
-        may_grow: bool,
+        is_resumed: bool,
         planted: Planted,
     ) {
-        let Some(shelf) = self.shelf(shard).filter(|_| !search.prefix.is_empty()) else { return };
-        let (keys, arena) = (shelf.len(), &self.arena);
-        let mut order = Order::default();
-        if !shelf.order.exists() {
+        let Self { shelves, shelf_bytes, arena, pressure, .. } = self;
+        let shelf = shelves.get_mut(&shard.0).and_then(|all| all.get_mut(usize::from(shard.1.0)));
+        let Some(shelf) = shelf.filter(|_| !search.prefix.is_empty()) else { return };
+        *shelf_bytes -= shelf.footprint();
+        let (keys, mut order) = (shelf.len(), std::mem::take(&mut shelf.order));
+        let is_common = || {
             let sample = shelf.iter().take(SAMPLE_KEYS);
             let matches = sample.filter(|&(_, handle)| key_of(arena, handle).starts_with(search.prefix));
-            if !may_grow || !ORDER_KEYS.contains(&keys) || matches.count() > SAMPLE_KEYS / 2 {
-                return;
-            }
-            order = Order::new(self.read_ahead(shelf.iter()).map(|(_, handle)| handle), arena, planted);
+            matches.count() > SAMPLE_KEYS / 2
+        };
+        if !ORDER_KEYS.contains(&keys) {
+            order = Order::None;
+        } else if order.exists() {
+            let is_held = |handle| shelf.has(tag_of(Entry::new(arena.present(handle)).key()), handle);
+            let touched = order.mend(arena, is_held);
+            search.looks += touched * search_looks(shelf) + touched.min(1) * keys / ORDER_TOUCHED_PARTS;
+        } else if !is_resumed && *pressure == Pressure::Ample && order.note_listing(keys) && !is_common() {
+            let handles = read_ahead(arena, shelf.iter()).map(|(_, handle)| handle);
+            order = Order::new(handles, arena, planted);
             search.looks += keys * SORT_LOOKS;
         }
-        let shelf = super::shelf_mut(&mut self.shelves, shard);
-        self.shelf_bytes -= shelf.footprint();
-        let mut old = std::mem::take(&mut shelf.order);
-        if old.exists() && ORDER_KEYS.contains(&keys) {
-            let is_held = |handle| shelf.has(tag_of(Entry::new(arena.present(handle)).key()), handle);
-            let touched = old.mend(arena, is_held);
-            search.looks += touched * search_looks(shelf) + touched.min(1) * keys / ORDER_TOUCHED_PARTS;
-            order = old;
-        }
         shelf.order = order;
-        self.shelf_bytes += shelf.footprint();
+        *shelf_bytes += shelf.footprint();
+    }
+
+    /// Follows the node's lack of memory. Under any pressure no order is made, and all are dropped once puts are
+    /// refused. Orders are smaller than the gap between those stages, so they do not come and go with each listing.
+    pub(crate) fn limit_orders(&mut self, pressure: Pressure) {
+        if pressure.refuses_puts() && !self.pressure.refuses_puts() {
+            for shelf in self.shelves.values_mut().flatten() {
+                self.shelf_bytes -= std::mem::take(&mut shelf.order).bytes();
+            }
+        }
+        self.pressure = pressure;
     }
 
     /// A shard's keys with the search's prefix after a tag and a key, in index order.

@@ -35,6 +35,7 @@ use self::tree::{LEAVES, first_tag, hash_of, hash_of_parts, leaf_of};
 use self::weight::bytes_of;
 use crate::limits::{CACHE_CHUNKS_PER_TURN, LEAVES_KEYS_MIN, SWEEP_KEYS_PER_TURN};
 use bytes::Bytes;
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::ring::tag_of;
 use gtstore_protocol::types::{Actor, Dot, Instant, Key, KeyspaceId, SectorId, Shard, WallMs};
 use gtstore_protocol::version::{Parts, Sibling};
@@ -106,6 +107,8 @@ pub(super) struct Index {
     dropped: Vec<(KeyspaceId, Shelf)>,
     /// Set once the arena had no space for an entry.
     is_full: bool,
+    /// How short of memory the node is.
+    pressure: Pressure,
     pub(super) pins: Pins,
 }
 
@@ -127,6 +130,7 @@ impl Index {
             census: Census::default(),
             dropped: Vec::new(),
             is_full: false,
+            pressure: Pressure::Ample,
             pins: Pins::default(),
         }
     }

@@ -1,8 +1,9 @@
 //! The handles of one shard, sorted by their keys, so that the keys with a prefix lie side by side.
 //!
 //! ```text
-//! none --a listing--> current --a handle comes or goes--> behind --an eighth of them have--> none
-//!                        ^------------a listing mends it-----'
+//! none --a listing--> current --a handle comes or goes--> behind --an eighth of them have--> churning
+//!                      ^   ^----------a listing mends it-----'                                  |
+//!                      '------------a listing that follows the last one after fewer changes-----'
 //! ```
 //! Writes never search an order. They only note handles, and until those are mended no handle of the order may be read:
 //! its cell may be free, or belong to another key. An order is never stored or sent.
@@ -14,10 +15,16 @@ use gtstore_protocol::mutant::{Mutant, Planted};
 
 /// The sorted handles of a shard, if it has them.
 #[derive(Debug, Default)]
-pub(super) struct Order(Option<Box<Sorted>>);
+pub(super) enum Order {
+    #[default]
+    None,
+    Sorted(Box<Sorted>),
+    /// The shard has outrun its order. This many handles have come or gone since it was last listed.
+    Churning(usize),
+}
 
 #[derive(Debug)]
-struct Sorted {
+pub(super) struct Sorted {
     handles: Box<[Handle]>,
     /// The handles that have come or gone since `handles` was current.
     touched: Vec<Handle>,
@@ -36,33 +43,45 @@ struct Sorting<'a> {
 impl Order {
     pub(super) fn new(handles: impl Iterator<Item = Handle>, arena: &Arena, planted: Planted) -> Self {
         let handles = sorted(handles, arena).collect();
-        Self(Some(Box::new(Sorted { handles, touched: Vec::new(), planted })))
+        Self::Sorted(Box::new(Sorted { handles, touched: Vec::new(), planted }))
     }
 
     /// Notes that a handle has come or gone. Drops the order once making it anew is about as cheap as mending it.
     #[inline]
     pub(super) fn touch(&mut self, handle: Handle) {
-        let Some(sorted) = &mut self.0 else { return };
-        if sorted.touched.len() < sorted.handles.len() / ORDER_TOUCHED_PARTS {
-            sorted.touched.push(handle);
-        } else {
-            self.0 = None;
+        match self {
+            Self::None => {}
+            Self::Sorted(sorted) if sorted.touched.len() < sorted.handles.len() / ORDER_TOUCHED_PARTS => {
+                sorted.touched.push(handle);
+            }
+            Self::Sorted(_) => *self = Self::Churning(usize::MAX),
+            Self::Churning(changes) => *changes = changes.saturating_add(1),
         }
     }
 
     /// Notes that a key's entry has moved.
     #[inline]
     pub(super) fn note_move(&mut self, old: Handle, new: Handle) {
-        if old != new && self.0.as_ref().is_some_and(|it| !it.planted.is(Mutant::MoveBehindOrder)) {
+        if old != new && !self.sorted().is_some_and(|it| it.planted.is(Mutant::MoveBehindOrder)) {
             self.touch(old);
             self.touch(new);
         }
     }
 
+    /// Notes that a listing begins in a shard of this many keys. Returns whether an order would probably last until the
+    /// next one. If not, sorting would only add to the cost of each.
+    pub(super) fn note_listing(&mut self, keys: usize) -> bool {
+        let Self::Churning(changes) = self else { return true };
+        std::mem::take(changes) <= keys / ORDER_TOUCHED_PARTS
+    }
+
     /// Makes the order current, and returns how many handles had been touched. `is_held` says whether the shard has a
     /// handle now.
     pub(super) fn mend(&mut self, arena: &Arena, is_held: impl Fn(Handle) -> bool) -> usize {
-        let Some(order) = self.0.as_mut().filter(|it| !it.touched.is_empty()) else { return 0 };
+        let order = match self {
+            Self::Sorted(order) if !order.touched.is_empty() => order,
+            Self::Sorted(_) | Self::None | Self::Churning(_) => return 0,
+        };
         let mut touched = std::mem::take(&mut order.touched);
         touched.sort_unstable();
         touched.dedup();
@@ -84,7 +103,7 @@ impl Order {
 
     /// The handles of the keys with a prefix; `None` unless the order is current.
     pub(super) fn range(&self, prefix: &[u8], arena: &Arena) -> Option<&[Handle]> {
-        let handles = &self.0.as_ref().filter(|it| it.touched.is_empty())?.handles;
+        let handles = &self.sorted().filter(|it| it.touched.is_empty())?.handles;
         let rest = &handles[handles.partition_point(|&handle| key_of(arena, handle) < prefix)..];
         let matches = |handle: &Handle| key_of(arena, *handle).starts_with(prefix);
         // Most ranges are empty or short, so their end is sought in steps that double.
@@ -97,15 +116,20 @@ impl Order {
     }
 
     pub(super) fn exists(&self) -> bool {
-        self.0.is_some()
+        self.sorted().is_some()
     }
 
     /// The memory that the order takes, in bytes.
     #[inline]
     pub(super) fn bytes(&self) -> usize {
-        self.0.as_ref().map_or(0, |sorted| {
+        self.sorted().map_or(0, |sorted| {
             size_of::<Sorted>() + (sorted.handles.len() + sorted.touched.capacity()) * size_of::<Handle>()
         })
+    }
+
+    #[inline]
+    fn sorted(&self) -> Option<&Sorted> {
+        if let Self::Sorted(sorted) = self { Some(sorted) } else { None }
     }
 }
 

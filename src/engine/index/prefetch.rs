@@ -54,19 +54,27 @@ impl Index {
         black_box(seen);
     }
 
-    /// Yields the slots of an index scan unchanged, and prefetches their entries, which are scattered over the arena.
-    /// Prefetching begins at the second slot, because many callers want only one.
+    /// [`read_ahead`] in this index's arena.
     pub(super) fn read_ahead(
         &self,
-        mut slots: impl Iterator<Item = (u32, Handle)> + Clone,
+        slots: impl Iterator<Item = (u32, Handle)> + Clone,
     ) -> impl Iterator<Item = (u32, Handle)> {
-        (0..).map_while(move |at: usize| {
-            if at % PREFETCHED_KEYS == 1 {
-                entries(&self.arena, slots.clone().map(|(_, handle)| handle));
-            }
-            slots.next()
-        })
+        read_ahead(&self.arena, slots)
     }
+}
+
+/// Yields the slots of an index scan unchanged, and prefetches their entries, which are scattered over the arena.
+/// Prefetching begins at the second slot, because many callers want only one.
+pub(super) fn read_ahead(
+    arena: &Arena,
+    mut slots: impl Iterator<Item = (u32, Handle)> + Clone,
+) -> impl Iterator<Item = (u32, Handle)> {
+    (0..).map_while(move |at: usize| {
+        if at % PREFETCHED_KEYS == 1 {
+            entries(arena, slots.clone().map(|(_, handle)| handle));
+        }
+        slots.next()
+    })
 }
 
 /// Prefetches the entries of the first [`PREFETCHED_KEYS`] handles, which may be stale.

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::limits::SEARCH_LOOKS_MAX;
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use proptest::prelude::*;
 
@@ -45,7 +46,7 @@ impl Keys {
     }
 
     fn search(&mut self, search: &mut Search<'_>, after: (u32, &[u8])) -> Listed {
-        self.bench.engine.prepare_search(SHARD, search, true);
+        self.bench.engine.prepare_search(SHARD, search, false);
         self.search_unprepared(search, after)
     }
 
@@ -168,19 +169,49 @@ fn an_order_follows_the_entries_that_defragmenting_moves() {
 fn an_order_takes_at_most_five_bytes_a_key_and_goes_when_the_shard_is_no_longer_listed() {
     let (mut listed, mut plain) = (Keys::numbered(4200, Planted::NONE), Keys::numbered(4200, Planted::NONE));
     assert_eq!(listed.list("key:").len(), 4200);
-    listed.bench.engine.prepare_search(SHARD, &mut Search::new(b"rare", 10), false);
-    assert_eq!(listed.bytes(), plain.bytes(), "neither a common prefix nor a node short of memory sorts");
+    listed.bench.engine.prepare_search(SHARD, &mut Search::new(b"rare", 10), true);
+    assert_eq!(listed.bytes(), plain.bytes(), "neither a common prefix nor a resumed search sorts");
     assert!(listed.list("rare").is_empty());
     for number in 4200..4200 + 4200 / 8 + 1 {
         assert!((4 * 4200..=5 * 4200).contains(&(listed.bytes() - plain.bytes())));
         [&mut listed, &mut plain].into_iter().for_each(|keys| keys.put(name(number).as_bytes(), false));
     }
     assert_eq!(listed.bytes(), plain.bytes());
-    listed.list("rare");
+    (0..2).for_each(|_| assert!(listed.list("rare").is_empty()));
+    assert!(listed.bytes() > plain.bytes());
     listed.bench.engine.drop_shelf(SHARD);
     assert!(listed.list("key:001").is_empty());
     listed.bench.turns(20);
     listed.bench.engine.index.audit();
+}
+
+#[test]
+fn a_shard_that_changes_much_between_its_listings_is_walked_until_it_calms_down() {
+    let mut keys = Keys::numbered(1000, Planted::NONE);
+    let sorts_after = |changes: u32| {
+        for number in 0..changes / 2 {
+            keys.remove(name(number).as_bytes());
+            keys.put(name(number).as_bytes(), false);
+        }
+        let before = keys.bytes();
+        assert!(keys.lists_as_it_walks("key:0001"));
+        keys.bytes() >= before + 4000
+    };
+    assert_eq!([0, 200, 200, 200, 20].map(sorts_after), [true, false, false, false, true]);
+}
+
+#[test]
+fn a_node_that_runs_out_of_memory_stops_sorting_and_then_drops_its_orders() {
+    let mut keys = Keys::numbered(1000, Planted::NONE);
+    let plain = keys.bytes();
+    let stages = [Pressure::Tight, Pressure::Ample, Pressure::Tight, Pressure::Short, Pressure::Tight];
+    let has_order = stages.map(|pressure| {
+        keys.bench.engine.set_pressure(pressure);
+        assert!(keys.lists_as_it_walks("key:0001"));
+        keys.bench.engine.index.audit();
+        keys.bytes() > plain
+    });
+    assert_eq!(has_order, [false, true, true, false, false]);
 }
 
 #[test]
@@ -200,7 +231,7 @@ fn a_shard_that_is_too_large_to_sort_is_walked_in_several_pages() {
     let (before, mut found, mut starts) = (keys.bytes(), Vec::new(), vec![0]);
     for page in 0..3 {
         let (search, engine) = (&mut Search::new(b"key:001", 1000), &mut keys.bench.engine);
-        engine.prepare_search(SHARD, search, true);
+        engine.prepare_search(SHARD, search, false);
         for met in engine.matching(SHARD, (starts[page], b""), search) {
             let Some(outline) = met.outline else {
                 starts.push(met.tag);

@@ -245,6 +245,7 @@ impl Engine {
     /// because a deleted key takes memory until then.
     pub fn set_pressure(&mut self, pressure: Pressure) {
         self.compaction.pressure = pressure;
+        self.index.limit_orders(pressure);
         self.index.prefer_heap(pressure > Pressure::Ample);
         self.valueless.prefer_heap(pressure > Pressure::Ample);
     }

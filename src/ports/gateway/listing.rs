@@ -26,7 +26,7 @@ const KEYS_MAX: u32 = 1000;
 /// although its page is not full.
 const ROUNDS_MAX: u16 = 20;
 /// Most rounds while no key has been found; [`IN_VAIN_MS`] limits the time in that case. Each round takes
-/// about a millisecond at each node.
+/// a few milliseconds at most at each node.
 const ROUNDS_IN_VAIN_MAX: u16 = 1000;
 const IN_VAIN_MS: u64 = 2000;
 /// Values of the counter in a strong key's timestamp that prove the key to be a string, so that its listed size is

@@ -4,7 +4,7 @@
 use crate::env::Env;
 use crate::limits::FEED_LOOKED_MAX;
 use crate::replica::Replica;
-use gtstore_engine::{Met, Outline, Search};
+use gtstore_engine::{Engine, Met, Outline, Search};
 use gtstore_protocol::limits::watch::NAMES_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, tag_of};
@@ -121,19 +121,16 @@ fn walk_on(poll: &Poll, mut walk: Walk, env: &mut Env) -> Names {
             return Names::Page { keys, next: Since::Walk(walk), has_more: true };
         }
         let (shard, after) = ((poll.keyspace, walk.sector), walk.after.take());
-        let found: Vec<(Key, u64)> = match walk.is_valueless {
-            false => {
-                env.replica.prepare_search(shard, &mut search);
-                stored_keys(shard, after.as_deref(), &mut search, &mut left, env)
-            }
-            true if env.is_planted(Mutant::WalkWithoutForgotten) => Vec::new(),
-            true => env.replica.engine.valueless_keys(shard, after.as_ref()).take(left).collect(),
+        let (found, passed) = match walk.is_valueless {
+            false => stored_keys(shard, after.as_deref(), &mut search, left, &mut env.replica.engine),
+            true if env.is_planted(Mutant::WalkWithoutForgotten) => (Vec::new(), None),
+            true => (env.replica.engine.valueless_keys(shard, after.as_ref()).take(left).collect(), None),
         };
-        left = left.saturating_sub(found.len());
-        walk.after = found.last().filter(|_| left == 0).map(|(key, _)| key.clone());
+        left -= found.len();
+        walk.after = passed.or_else(|| found.last().filter(|_| left == 0).map(|(key, _)| key.clone()));
         let changed = found.into_iter().filter(|(key, log)| *log >= walk.log && is_wanted(poll, key));
         keys.extend(changed.map(|(key, _)| key));
-        if left == 0 {
+        if walk.after.is_some() {
             return Names::Page { keys, next: Since::Walk(walk), has_more: true };
         }
         walk.sector.0 += u16::from(walk.is_valueless);
@@ -142,26 +139,25 @@ fn walk_on(poll: &Poll, mut walk: Walk, env: &mut Env) -> Names {
     Names::Page { keys, next: Since::Bookmark(walk.then), has_more: true }
 }
 
-/// Up to `left` of a shard's keys with the search's prefix, each with the log position of its latest value. If the
-/// search ends the page sooner, `left` becomes 0, and the last key is the one without the prefix at which it has ended.
+/// Up to `count` of a shard's keys with the search's prefix, each with the log position of its latest value. If the
+/// search ends the page sooner, it also returns the key after which the next page goes on.
 fn stored_keys(
     shard: Shard,
     after: Option<&[u8]>,
     search: &mut Search<'_>,
-    left: &mut usize,
-    env: &Env,
-) -> Vec<(Key, u64)> {
+    count: usize,
+    engine: &mut Engine,
+) -> (Vec<(Key, u64)>, Option<Key>) {
+    engine.prepare_search(shard, search, after.is_some());
     let latest = |outline: &Outline| {
         let locations = outline.siblings().iter().map(|sibling| sibling.content.location);
         locations.map(|location| location.map_or(u64::MAX, |it| it.position)).max().unwrap_or(0)
     };
     let (after, mut found) = (after.map_or((0, &b""[..]), |key| (tag_of(key), key)), Vec::new());
-    for Met { key, outline, .. } in env.replica.engine.matching(shard, after, search).take(*left) {
-        found.push((Key::copy_from_slice(key), outline.as_ref().map_or(0, latest)));
-        if outline.is_none() {
-            *left = 0;
-            break;
-        }
+    for Met { key, outline, .. } in engine.matching(shard, after, search).take(count) {
+        let key = Key::copy_from_slice(key);
+        let Some(outline) = outline else { return (found, Some(key)) };
+        found.push((key, latest(&outline)));
     }
-    found
+    (found, None)
 }

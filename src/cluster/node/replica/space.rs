@@ -14,12 +14,12 @@
 
 use super::Replica;
 use super::memory::Reading;
-use gtstore_engine::{DiskEvent, HashedKey, Search};
+use gtstore_engine::{DiskEvent, HashedKey};
 use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
 use gtstore_protocol::memory::{Allowance, Budget, MemoryFigures, Pressure};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
-use gtstore_protocol::types::{Dot, Room, Shard, WallMs};
+use gtstore_protocol::types::{Dot, Room, WallMs};
 use gtstore_protocol::version::{Content, Object, ObjectRef};
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::manager::Capacity;
@@ -130,11 +130,6 @@ impl Replica {
 
     pub fn pressure(&self) -> Pressure {
         self.memory.pressure()
-    }
-
-    /// Readies a shard for a search by prefix. A node that is low on memory sorts no further shard, and walks it.
-    pub fn prepare_search(&mut self, shard: Shard, search: &mut Search<'_>) {
-        self.engine.prepare_search(shard, search, self.pressure() == Pressure::Ample);
     }
 
     pub fn memory_figures(&self) -> MemoryFigures {

@@ -78,7 +78,8 @@ impl Lister {
             } else if prefix.is_empty() && !with_dead && self.emptied.get(&shard) == Some(&root) {
                 filling.push_digest(shard, root, env);
             } else {
-                env.replica.prepare_search(shard, &mut search);
+                let is_resumed = sector == scan.from.sector && scan.from.tag > 0;
+                env.replica.engine.prepare_search(shard, &mut search, is_resumed);
                 // A page with a prefix has not seen the shard's other keys.
                 let is_whole = prefix.is_empty() || env.is_planted(Mutant::EmptiedByPrefix);
                 if filling.add(shard, root, &mut search, env) && is_whole {
