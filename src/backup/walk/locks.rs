@@ -111,7 +111,7 @@ impl Source<'_> {
             value_bytes_max: self.cut.table.profile.value_bytes_max(),
             redis_bytes_max: 0,
             is_full: false,
-            step: StepLimits::short(self.cut.table.level),
+            step: StepLimits::SHORT,
             has_reply_registers: false,
             planted: Planted::NONE,
         };
@@ -141,5 +141,9 @@ impl Pages for PinnedPages<'_, '_> {
 
     fn page_bytes(&self) -> usize {
         PAGE_BYTES
+    }
+
+    fn limits(&self) -> StepLimits {
+        StepLimits::short(self.source.borrow().cut.table.level)
     }
 }

@@ -80,6 +80,17 @@ fn a_string_in_pages_is_exported_restored_dumped_and_read_from_the_disk() {
 }
 
 #[test]
+fn a_script_across_groups_reads_a_bitmap_bit_by_bit() {
+    let mut cluster = Cluster::spread(4, 3);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    assert_eq!(client.ask(&format!("APPEND bits {}", "a".repeat(1 << 20))), "1048576");
+    let script = "for key = 1, 16 do redis.call('set', 'key' .. key, 'v') end local sum = 0 \
+        for page = 0, 255 do sum = sum + redis.call('setbit', 'bits', page * 32768 + 1, 0) end return sum";
+    assert_eq!(client.call(&["EVAL", script, "0"]).unwrap().to_string(), "256");
+    assert_eq!(client.ask("BITCOUNT bits"), (3 * (1 << 20) - 256).to_string());
+}
+
+#[test]
 fn the_longest_string_turns_into_pages_and_keeps_its_limit() {
     let mut cluster = Cluster::new(3, 3);
     let (mut clients, mut text) = (clients(&mut cluster), "x".repeat(8 << 20));

@@ -16,7 +16,7 @@ pub use copies::{Claim, FETCHED_PAGES_MAX, Fetched, PageCopy, Ticket};
 pub use replies::{REPLY_LOST, Replies, decode_replies, take_reply};
 
 use super::call::{Access, Call};
-use super::commands::{KEYSPACE_FULL, Kind, Stored, TOO_MUCH_WORK, View};
+use super::commands::{Conversion, KEYSPACE_FULL, Kind, Stored, TOO_MUCH_WORK, View};
 use super::events::Event;
 use super::pages::{PageCache, collection_id};
 use super::reply::Reply;
@@ -370,6 +370,9 @@ fn run_calls(
     // A batch that names its time is part of a transaction. If a limit refuses one of its commands in the dry run, the
     // whole batch must fail: the commit runs without limits, and would apply that command.
     let mut is_alone = keys == 1 && head.time.is_none();
+    if head.time.is_some() {
+        view.conversion = Conversion::Deferred;
+    }
     while reader.left() > 0 {
         let words = Field::<Words>::read(&mut reader, "words").map_err(|_| Status::Unmet)?;
         let call = Call::parse(words).map_err(|_| Status::Unmet)?;
@@ -410,6 +413,7 @@ fn run_calls(
             return Err(Status::TooLarge);
         }
     }
+    key.iter().for_each(|key| view.convert_if_due(key));
     let change = view.take_changes().find(|(changed, _)| Some(changed) == key.as_ref());
     Ok((collector.finish(), change.map(|(_, stored)| reprieve.revoke(stored))))
 }

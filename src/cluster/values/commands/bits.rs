@@ -66,6 +66,7 @@ pub(crate) fn bitcount(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let Some(length) = view.string_len(&args[1])?.filter(|_| !span.is_backwards()) else {
         return Ok(Reply::Integer(0));
     };
+    view.charge_search(&args[1]);
     let bits = bits_of(span, unit_bits, length);
     let part = view.string_part(&args[1], bytes_of(&bits))?;
     let ones = masked(&part, bits.start / 8, bits).map(|(_, byte, mask)| (byte & mask).count_ones());
@@ -88,6 +89,7 @@ pub(crate) fn bitpos(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
         return Ok(Reply::Integer(if flip == 0 { -1 } else { 0 }));
     };
     let bits = bits_of(Span(first, last.unwrap_or(-1)), unit_bits, length);
+    view.charge_search(&args[1]);
     // Without an end position, the string counts as followed by zero bits.
     let padding = (flip != 0 && last.is_none() && !bits.is_empty()).then_some(bits.end);
     let bytes = bytes_of(&bits);

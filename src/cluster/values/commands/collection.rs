@@ -28,7 +28,7 @@ pub(super) type Changes<'a> = SmallVec<[(&'a [u8], Option<&'a [u8]>); 2]>;
 impl From<Fault> for Reply {
     fn from(fault: Fault) -> Self {
         match fault {
-            Fault::Later => Self::fixed_error("ERR a page of the collection is not in memory"),
+            Fault::Later => Self::fixed_error("ERR a page of the value is not in memory"),
             Fault::Damaged => DAMAGED,
             Fault::ReadsTooMuch => TOO_MUCH_WORK,
             Fault::WritesTooMuch => TOO_MANY_PAGES,

@@ -42,6 +42,7 @@ pub(super) use numbers::add_integers;
 pub use numbers::integer;
 pub use reach::Surroundings;
 pub use streams::backlog::Backlog;
+pub(crate) use string_parts::Conversion;
 pub use view::{KEYSPACE_FULL, Stored, View};
 pub use words::reply_too_large;
 pub(super) use words::timeout_ms;

@@ -12,6 +12,17 @@ use std::ops::Range;
 /// The work of changing one page, besides finding it and the bytes that change, in steps of about a nanosecond.
 const PATCH_STEPS: usize = 1000;
 
+/// When a flat string that is changed in part turns into pages.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Conversion {
+    AtOnce,
+    /// After the last command. A transaction's commit then counts the same work as its trial, even if the cluster's
+    /// level has risen between them.
+    Deferred,
+    /// Like `Deferred`, and a flat string has been changed in part.
+    Due,
+}
+
 impl<'a> View<'a> {
     /// A whole string. Reading it may fail, so a caller that ignores [`Reply::WRONG_TYPE`] must still pass on the other
     /// errors.
@@ -40,14 +51,21 @@ impl<'a> View<'a> {
     pub(super) fn string_part(&self, key: &[u8], range: Range<usize>) -> Result<Bytes, Reply> {
         let length = self.string_len(key)?.unwrap_or(0);
         let range = range.start.min(length)..range.end.min(length);
-        let part = match self.paged_string(key)? {
-            Some(mut string) => self.work().reserve(0).and_then(|()| Ok(string.read(range)?))?,
-            None => {
-                self.flat_string(key)?.map(|flat| Bytes::copy_from_slice(&flat[range])).unwrap_or_default()
-            }
+        let Some(string) = self.paged_string(key)? else {
+            return Ok(self
+                .flat_string(key)?
+                .map(|flat| Bytes::copy_from_slice(&flat[range]))
+                .unwrap_or_default());
         };
-        self.work().charge(part.len());
-        Ok(part)
+        self.work().reserve(0)?;
+        self.work().charge(range.len());
+        Ok(string.read(range)?)
+    }
+
+    /// Charges a search of a flat string its whole length, whatever its range. Older releases count so, and one of them
+    /// may have to commit a transaction under the same cap as its trial.
+    pub(super) fn charge_search(&self, key: &[u8]) {
+        self.work().charge(self.flat_string(key).ok().flatten().map_or(0, Bytes::len));
     }
 
     /// Writes `part` at `offset` of a string, which is padded with zeros. Returns its new length.
@@ -62,7 +80,11 @@ impl<'a> View<'a> {
                 Some(string.head())
             }
             Some(_) => return self.patch_as_flat(key, (offset, part), length).map(|()| length),
-            None => self.convert(key, (offset, part), length)?,
+            None if self.conversion == Conversion::AtOnce => self.convert(key, (offset, part), length)?,
+            None => {
+                self.conversion = Conversion::Due;
+                None
+            }
         };
         match head {
             Some(head) => self.put(key, Some(Item::paged_string(head, self.expiry_ms(key)))),
@@ -71,13 +93,28 @@ impl<'a> View<'a> {
         Ok(length)
     }
 
+    /// Turns a key's flat string into pages, if that was [deferred](Conversion::Deferred) and it has been changed in
+    /// part.
+    pub(crate) fn convert_if_due(&mut self, key: &Bytes) {
+        if self.conversion == Conversion::Due
+            && let Ok(Some(length)) = self.string_len(key)
+            && let Ok(Some(head)) = self.convert(key, (0, &[]), length)
+        {
+            self.put(key, Some(Item::paged_string(head, self.expiry_ms(key))));
+        }
+    }
+
     /// Whether changes that give a key's string this length may use pages, and so may fail.
     pub(super) fn may_patch_pages(&self, key: &[u8], length: usize) -> bool {
-        self.string_head(key).is_some() || self.page_cache_to_convert(key, length).is_some()
+        self.string_head(key).is_some()
+            || (self.conversion == Conversion::AtOnce && self.page_cache_to_convert(key, length).is_some())
     }
 
     /// A key's string, if it is in pages.
-    pub(super) fn paged_string(&self, key: &[u8]) -> Result<Option<PagedString<'a>>, Reply> {
+    pub(super) fn paged_string<'k>(&self, key: &'k [u8]) -> Result<Option<PagedString<'k>>, Reply>
+    where
+        'a: 'k,
+    {
         let Some(head) = self.string_head(key) else { return Ok(None) };
         let page_cache = self.page_cache().ok_or_else(|| self.note_over_limit(NOT_PORTABLE))?;
         Ok(Some(PagedString::open(page_cache, key, head)?))

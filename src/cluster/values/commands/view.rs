@@ -6,6 +6,7 @@
 
 use super::entries::{self, Entries};
 use super::reach::Surroundings;
+use super::string_parts::Conversion;
 use super::work::Work;
 use crate::events::Journal;
 use crate::expiring::{self, is_expiring};
@@ -57,6 +58,7 @@ pub struct View<'a> {
     /// The running script has removed something from a key, as a worker does when it takes a job from a queue. Its
     /// further commands are then allowed even if the disk or the keyspace is full, so that a full queue can be drained.
     pub(crate) is_draining: bool,
+    pub(crate) conversion: Conversion,
     now_ms: u64,
     random: u64,
     /// The longest string that a key may hold.
@@ -200,6 +202,7 @@ impl<'a> View<'a> {
             surroundings: None,
             needs_room: false,
             is_draining: false,
+            conversion: Conversion::AtOnce,
             now_ms,
             random: seed,
             value_bytes_max,

@@ -63,6 +63,8 @@ const VISITS_MAX: usize = 2;
 /// nanosecond.
 const VISITED_BYTE_STEPS: usize = 3;
 const WRITE_STEPS: usize = 1000;
+/// The work that is charged for finding a page that need not be searched, in the same steps.
+const FIND_STEPS: usize = 1000;
 /// The least number of bytes that is charged for writing or deleting a page.
 const WRITTEN_BYTES_MIN: usize = 384;
 /// The bytes that a page takes in a Paxos proposal, besides its key and its content.
@@ -269,6 +271,15 @@ impl<'a> PageCache<'a> {
             table.release(slot);
         }
         page.ok_or(Fault::Damaged)
+    }
+
+    /// Reads a page of a string, at a fixed cost. It does not count as a visit, since such pages lead to no others.
+    fn read_unsearched(&self, name: PageName<'_>, number: u64) -> Result<Bytes, Fault> {
+        let Effort { steps, visited_bytes, .. } = *self.effort.borrow();
+        let page = self.read(name, number);
+        let effort = &mut *self.effort.borrow_mut();
+        (effort.steps, effort.visited_bytes) = (steps + FIND_STEPS, visited_bytes);
+        page
     }
 
     /// Replaces or deletes a page. `is_new` says that it has not existed before.

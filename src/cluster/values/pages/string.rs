@@ -8,7 +8,6 @@
 //! it. The checksum is the XOR of the hashes of all stored pages.
 
 use super::head::{FORMAT, collection_id};
-use super::name::renumber;
 use super::{Fault, PageCache, PageName, Paged, Patience};
 use crate::batch::Paging;
 use crate::kind::Kind;
@@ -22,8 +21,6 @@ use gtstore_protocol::limits::{LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 use std::ops::Range;
 use twox_hash::XxHash3_64;
 
-/// The work of finding a page, in steps of about a nanosecond. Unlike the page of a tree, it need not be searched.
-const FIND_STEPS: usize = 1000;
 /// An upper bound on the bytes that a page takes in a proposal, besides its content and its owner's key.
 const PAGE_OVERHEAD_BYTES: usize = 128;
 
@@ -32,8 +29,7 @@ const PAGE_OVERHEAD_BYTES: usize = 128;
 pub(crate) struct PagedString<'a> {
     page_cache: &'a PageCache<'a>,
     head: Head,
-    /// The key of the page that was used last.
-    page_key: Vec<u8>,
+    key: &'a [u8],
 }
 
 #[derive(Debug)]
@@ -49,7 +45,7 @@ struct Head {
 /// The length of the string that has this head; `None` if the head is damaged.
 #[must_use]
 pub fn string_length(head: &[u8]) -> Option<usize> {
-    Head::decode(head).map(|head| head.length)
+    Head::split(head).map(|(head, _)| head.length)
 }
 
 /// The string that has this head. `None` if a page is [not in memory](PageCache::is_late), or if the pages do not
@@ -57,7 +53,7 @@ pub fn string_length(head: &[u8]) -> Option<usize> {
 #[must_use]
 pub fn whole_string(key: &[u8], head: &[u8], page_cache: &PageCache<'_>) -> Option<Bytes> {
     page_cache.begin_command();
-    PagedString::open(page_cache, key, head).and_then(|mut string| string.read(0..usize::MAX)).ok()
+    PagedString::open(page_cache, key, head).and_then(|string| string.read(0..usize::MAX)).ok()
 }
 
 /// The first `bytes` bytes of the string that has this head, for a reader that is not a Redis command.
@@ -76,25 +72,21 @@ pub(super) fn stored_pages(head: &[u8]) -> Vec<u64> {
 
 impl<'a> PagedString<'a> {
     /// A new string of this key, with the bytes of a flat one.
-    pub(crate) fn build(page_cache: &'a PageCache<'a>, key: &[u8], flat: &[u8]) -> Result<Self, Fault> {
+    pub(crate) fn build(page_cache: &'a PageCache<'a>, key: &'a [u8], flat: &[u8]) -> Result<Self, Fault> {
         let (id, page_bytes) = (page_cache.new_id(), page_cache.string_page_bytes());
-        let mut string =
-            Self::new(page_cache, key, Head { id, checksum: 0, length: 0, page_bytes, stored: Vec::new() });
+        let head = Head { id, checksum: 0, length: 0, page_bytes, stored: Vec::new() };
+        let mut string = Self { page_cache, head, key };
         string.write(0, flat).map(|()| string)
     }
 
-    pub(crate) fn open(page_cache: &'a PageCache<'a>, key: &[u8], head: &[u8]) -> Result<Self, Fault> {
+    pub(crate) fn open(page_cache: &'a PageCache<'a>, key: &'a [u8], head: &[u8]) -> Result<Self, Fault> {
         let head = Head::decode(head).filter(|_| Paged::suits(key)).ok_or(Fault::Damaged)?;
         page_cache.make_room_for_string(head.length);
-        Ok(Self::new(page_cache, key, head))
-    }
-
-    fn new(page_cache: &'a PageCache<'a>, key: &[u8], head: Head) -> Self {
-        Self { page_cache, page_key: PageName { owner: key, id: head.id }.first_key(), head }
+        Ok(Self { page_cache, head, key })
     }
 
     /// The part of `range` that lies within the string. All its pages are asked for, even if some come later.
-    pub(crate) fn read(&mut self, range: Range<usize>) -> Result<Bytes, Fault> {
+    pub(crate) fn read(&self, range: Range<usize>) -> Result<Bytes, Fault> {
         let range = range.start.min(self.head.length)..range.end.min(self.head.length);
         let (mut pages, mut patience) = (Vec::new(), Patience::default());
         for number in self.head.pages(range.clone()) {
@@ -153,30 +145,34 @@ impl<'a> PagedString<'a> {
     }
 
     /// A page's part of the string; `None` if it has only zeros.
-    fn page(&mut self, number: usize) -> Result<Option<Bytes>, Fault> {
+    fn page(&self, number: usize) -> Result<Option<Bytes>, Fault> {
         if !self.head.has(number) {
             return Ok(None);
         }
-        renumber(&mut self.page_key, number as u64);
-        let steps = self.page_cache.steps();
-        let page = self.page_cache.get(&self.page_key);
-        self.page_cache.effort.borrow_mut().steps = steps + FIND_STEPS;
-        let page = page?;
+        let page = self.page_cache.read_unsearched(self.name(), number as u64)?;
         let is_valid = page.first() == Some(&0) && (2..=1 + self.head.page_bytes).contains(&page.len());
         if is_valid { Ok(Some(page.slice(1..))) } else { Err(Fault::Damaged) }
+    }
+
+    fn name(&self) -> PageName<'a> {
+        PageName { owner: self.key, id: self.head.id }
     }
 
     fn store(&mut self, number: usize, page: Option<Vec<u8>>) -> Result<(), Fault> {
         let (bits, mask) = (&mut self.head.stored[number / 8], 1 << (number % 8));
         *bits = if page.is_some() { *bits | mask } else { *bits & !mask };
-        renumber(&mut self.page_key, number as u64);
         // A page may be deleted and come back within one step, so none counts as new.
-        self.page_cache.set(Bytes::copy_from_slice(&self.page_key), page.map(Bytes::from), false)
+        self.page_cache.write((self.name(), number as u64), page.map(Bytes::from), false)
     }
 }
 
 impl Head {
     fn decode(bytes: &[u8]) -> Option<Self> {
+        Self::split(bytes).map(|(head, stored)| Self { stored: stored.to_vec(), ..head })
+    }
+
+    /// Decodes a head but for its bits of stored pages, which are returned beside it.
+    fn split(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let id = collection_id(Kind::PagedString, bytes)?;
         let (checksum, mut rest) = bytes[1 + size_of::<u64>()..].split_first_chunk()?;
         let mut number = || usize::try_from(super::node::take_number(&mut rest).ok()?).ok();
@@ -185,7 +181,7 @@ impl Head {
             number().filter(|bytes| (STRING_PAGE_BYTES_MIN..=VALUE_BYTES_MAX).contains(bytes))?;
         let head =
             Self { id, checksum: u64::from_be_bytes(*checksum), length, page_bytes, stored: Vec::new() };
-        (rest.len() == head.stored_bytes()).then(|| Self { stored: rest.to_vec(), ..head })
+        (rest.len() == head.stored_bytes()).then_some((head, rest))
     }
 
     fn stored_bytes(&self) -> usize {

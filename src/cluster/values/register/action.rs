@@ -181,6 +181,9 @@ impl Register {
             if stored.as_ref().is_some_and(|stored| stored.kind.length_of(&stored.bytes) > bytes_max) {
                 return Err(Status::TooLarge);
             }
+            if stored.as_ref().is_some_and(|stored| stored.kind != self.kind && !rules.knows(stored.kind)) {
+                return Err(Status::Unmet);
+            }
             self.set_stored(stored, stamp);
         }
         Ok(replies)

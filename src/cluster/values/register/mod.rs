@@ -309,12 +309,12 @@ impl Rules {
     }
 
     /// These rules without the keyspace's limits, for writes that are decided already. The limits may have changed
-    /// since the decision.
+    /// since the decision, and this node may not know yet of the level at which it was made.
     #[must_use]
     pub fn unlimited(self) -> Self {
         let is_small = self.value_bytes_max < VALUE_BYTES_MAX;
         let redis_bytes_max = if is_small { self.value_bytes_max } else { LARGE_VALUE_BYTES_MAX };
-        Self { redis_bytes_max, is_full: false, ..self }
+        Self { redis_bytes_max, is_full: false, step: StepLimits::SHORT, ..self }
     }
 
     /// The part of these rules that a batch of Redis commands needs.

@@ -9,7 +9,8 @@ use crate::pages::{Fault, string_length, string_start};
 use bytes::Bytes;
 use gtstore_protocol::wire::client::Status;
 
-/// The bytes that are read first to see whether a string may be a number. A number is longer only with leading zeros.
+/// The bytes that are read first to see whether a string may be a number. A longer string is a number only if it
+/// has leading zeros.
 const NUMBER_BYTES: usize = 32;
 
 impl Register {

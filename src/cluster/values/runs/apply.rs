@@ -230,6 +230,7 @@ impl<'a> State<'a> {
         if is_array {
             encode_array(mentions.len(), out);
         }
+        let mut late_bytes = 0;
         let fits = mentions.iter().all(|mention| match stored(&self.held[mention.place]) {
             Some(Stored { kind: Kind::PagedString, bytes, .. })
                 if self.setting.planted.is(Mutant::GetStringHead) =>
@@ -237,11 +238,14 @@ impl<'a> State<'a> {
                 encode_bulk(bytes, out, REPLY_BYTES_MAX)
             }
             Some(Stored { kind: Kind::PagedString, bytes, .. }) => {
-                self.page_cache.is_some_and(|page_cache| {
-                    // A late page voids the replies. The next keys are still read, to ask for their pages.
-                    whole_string(self.joined.key(self.batch, mention.place), bytes, page_cache)
-                        .map_or(page_cache.is_late(), |string| encode_bulk(&string, out, REPLY_BYTES_MAX))
-                })
+                let length = Kind::PagedString.length_of(bytes);
+                let has_room = out.len() + late_bytes + length <= REPLY_BYTES_MAX;
+                let Some(page_cache) = self.page_cache.filter(|_| has_room) else { return false };
+                self.steps += length;
+                let string = whole_string(self.joined.key(self.batch, mention.place), bytes, page_cache);
+                // A late page voids the replies. The next keys are still read, to ask for their pages.
+                late_bytes += if string.is_some() { 0 } else { length };
+                string.map_or(page_cache.is_late(), |string| encode_bulk(&string, out, REPLY_BYTES_MAX))
             }
             Some(Stored { kind: Kind::String, bytes, .. }) => encode_bulk(bytes, out, REPLY_BYTES_MAX),
             Some(_) if !is_array => encode(&Reply::WRONG_TYPE, out, REPLY_BYTES_MAX),

@@ -11,14 +11,17 @@ use bytes::Bytes;
 use gtstore_protocol::types::{Key, WallMs};
 use gtstore_protocol::wire::peer::Publication;
 use gtstore_values::batch::{Change, FETCHED_PAGES_MAX, Fetched, Mark, PageCopy, Reprieve, Seen};
-use gtstore_values::commands::{Lack, Lister, Listings, Stored, Surroundings, View};
+use gtstore_values::commands::{Kind, Lack, Lister, Listings, Stored, Surroundings, View};
 use gtstore_values::events::{Event, Journal};
-use gtstore_values::pages::{Page, PageCache, PageName, Pages, collection_id, owner_of};
+use gtstore_values::pages::{Page, PageCache, PageName, Pages, collection_id, owner_of, pages_below_head};
 use gtstore_values::scripts::Interpreter;
 use gtstore_values::step::StepLimits;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use twox_hash::XxHash3_64;
+
+/// The pages of a string that are fetched only as they are needed. That covers one probe of a Bloom filter.
+const SINGLE_PAGES_MAX: usize = 8;
 
 /// The keys, pages and listings of one database that have been fetched.
 #[derive(Debug, Default)]
@@ -75,6 +78,22 @@ pub(super) struct Used {
     /// Records that the value's expiry was postponed for the commands, because only the key's leader may expire it. The
     /// true expiry is restored when a change is kept.
     reprieve: Reprieve,
+}
+
+impl FetchedKey {
+    /// Further pages of a string to fetch with the `missed` one. A script stops at each page that it lacks, so one that
+    /// has needed several gets ever more of them in advance.
+    fn pages_ahead(&self, owner: &[u8], missed: &[u8]) -> Vec<Bytes> {
+        let is_worth = |it: &&Stored| it.kind == Kind::PagedString && self.pages.len() >= SINGLE_PAGES_MAX;
+        let Some((Stored { kind, bytes, .. }, name)) =
+            self.seen.stored.as_ref().filter(is_worth).zip(PageName::of(missed))
+        else {
+            return Vec::new();
+        };
+        let keys = pages_below_head(owner, *kind, bytes).into_iter().map(|number| name.key(number));
+        let lacking = keys.filter(|key| key != missed && !self.pages.contains_key(key));
+        lacking.take((4 * self.pages.len()).min(FETCHED_PAGES_MAX - 1)).collect()
+    }
 }
 
 impl Snapshot {
@@ -215,7 +234,10 @@ impl Pages for Trial<'_> {
         }
         let mut notes = self.notes.borrow_mut();
         let wanted = notes.wanted.entry(owner.clone()).or_default();
-        if wanted.len() < FETCHED_PAGES_MAX && !wanted.iter().any(|other| other == key) {
+        if wanted.is_empty() {
+            wanted.push(Bytes::copy_from_slice(key));
+            wanted.extend(fetched.pages_ahead(owner, key));
+        } else if wanted.len() < FETCHED_PAGES_MAX && !wanted.iter().any(|other| other == key) {
             wanted.push(Bytes::copy_from_slice(key));
         }
         Page::Later

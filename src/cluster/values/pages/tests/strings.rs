@@ -1,7 +1,7 @@
 //! Strings in pages answer as flat ones do, cost what a command touches, and are the same bytes for native requests.
 
 use super::*;
-use crate::batch::Paging;
+use crate::batch::{Head, Paging};
 use crate::kind::Kind;
 use crate::register::{ClusterTime, LeaderClock, Operation, Ran, Register, Rules};
 use gtstore_protocol::limits::LARGE_VALUE_BYTES_MAX;
@@ -122,12 +122,19 @@ fn a_damaged_string_is_an_error_and_never_other_bytes() {
     }
 }
 
+fn call(line: &str) -> Call {
+    Call::parse(line.split(' ').map(|word| word.to_owned().into()).collect()).unwrap()
+}
+
+fn operation(condition: Condition, action: Action) -> Operation {
+    let (id, stamp) = (OpId { client: ClientId(1), seq: 1 }, Stamp::at(WallMs(1000)));
+    Operation { id, stamp, command: Command::new(condition, action), ttl_ms: None }
+}
+
 /// Runs commands in one step on the key `a`, and returns the kind of its value and the last reply.
 fn kind_after(page_cache: &PageCache<'_>, lines: impl Iterator<Item = String>) -> (Kind, Reply) {
     let mut view = View::new(1, 0, VALUE_BYTES_MAX).with_page_cache(Some(page_cache));
-    let call =
-        |line: String| Call::parse(line.split(' ').map(|word| word.to_owned().into()).collect()).unwrap();
-    let reply = lines.map(|line| call(line).run(&mut view)).last().unwrap();
+    let reply = lines.map(|line| call(&line).run(&mut view)).last().unwrap();
     (view.take_changes().next().unwrap().1.unwrap().kind, reply)
 }
 
@@ -143,6 +150,40 @@ fn a_string_that_one_step_changes_very_often_ends_flat() {
         );
         assert_eq!(page_cache.into_changes().any(|(_, page)| page.is_some()), kind == Kind::PagedString);
     }
+}
+
+#[test]
+fn one_command_may_probe_a_bitmap_many_times() {
+    let mut shard = Shard::new(PAGE_BYTES);
+    shard.run(&format!("APPEND a {}", "x".repeat(100_000)));
+    let probes: String = (0..10_000).map(|at| format!(" GET u1 {}", at * 79)).collect();
+    assert_eq!(items(shard.run(&format!("BITFIELD_RO a{probes}"))).len(), 10_000);
+}
+
+/// A server of release 0.2.0 may commit what this one has tried, under the same cap on work.
+#[test]
+fn searching_a_flat_string_counts_as_the_work_that_it_did_in_0_2_0() {
+    let stored = Stored { kind: Kind::String, bytes: vec![1; 100_000].into(), expiry_ms: None };
+    for (line, steps) in [("BITCOUNT a 0 0", 100_000), ("BITPOS a 1 0 0", 100_000), ("GETRANGE a 0 999", 0)] {
+        let mut view = View::new(1, 0, VALUE_BYTES_MAX);
+        view.load("a".into(), Some(stored.clone()));
+        let reply = call(line).run(&mut view);
+        assert_eq!(view.work().steps(), steps + reply.weight(), "{line}");
+    }
+}
+
+#[test]
+fn a_transaction_turns_a_string_into_pages_after_it_has_done_the_work_of_a_flat_one() {
+    let (shard, key) = (Shard::new(PAGE_BYTES), &Bytes::from("a"));
+    let calls = Vec::from_iter((0..1000).map(|at| call(&format!("SETBIT a {} 1", 160_000 - at))));
+    let action = Head { time: Some(WallMs(1000)), ..Head::default() }.run_all(&calls, 200);
+    let (mut register, page_cache) = (Register::default(), PageCache::new(&shard));
+    let ran = register.run(
+        &operation(Condition::Always, action),
+        &rules(),
+        Some(Paging { key, page_cache: &page_cache }),
+    );
+    assert!(matches!(ran, Ran::Replied { .. }) && register.kind == Kind::PagedString, "{ran:?}");
 }
 
 #[test]
@@ -190,7 +231,7 @@ fn register_of(stored: Stored) -> Register {
 
 #[test]
 fn native_commands_and_comparisons_see_the_bytes_of_a_string_in_pages() {
-    let (key, stamp) = (&Bytes::from("a"), Stamp::at(WallMs(1000)));
+    let key = &Bytes::from("a");
     for text in ["0".repeat(999) + "7", "7".repeat(1000), "x".repeat(1000)] {
         let mut shard = Shard::new(16);
         shard.run(&format!("APPEND a {text}"));
@@ -201,9 +242,7 @@ fn native_commands_and_comparisons_see_the_bytes_of_a_string_in_pages() {
         for value in [text.clone(), text[1..].to_owned(), text.clone() + "0", "8".to_owned()].map(Bytes::from)
         {
             for action in [Action::Add(1), Action::Append("end".into()), Action::Persist] {
-                let command = Command::new(Condition::Value(value.clone()), action);
-                let operation =
-                    Operation { id: OpId { client: ClientId(1), seq: 1 }, stamp, command, ttl_ms: None };
+                let operation = operation(Condition::Value(value.clone()), action);
                 let after = |mut register: Register| -> (Ran, _) {
                     (register.run(&operation, &rules(), paging), register.string_up_to(usize::MAX, paging))
                 };
