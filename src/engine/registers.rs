@@ -146,7 +146,7 @@ impl Engine {
     }
 
     /// Whether a commit of these records can follow in this turn. It begins the turn's batch, because only a batch's
-    /// first record can open a new segment.
+    /// first record can open a new segment. That would leave the records uncommittable, so they are checked again.
     fn begin_commit(&mut self, staged: Staged) -> bool {
         if self.committable.has(staged) {
             self.append_with(false, |_, _| 0);

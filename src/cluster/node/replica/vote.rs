@@ -169,7 +169,7 @@ impl Replica {
                 let has_memory = if lacks_memory { Err(Refusal::Full) } else { Ok(()) };
                 is_meant.and(self.check_space_for_vote(adds_value, durability)).and(has_memory)
             }
-            // A merge is allowed even if the disk is behind: it writes no more than this node has agreed to hold.
+            // A merge is allowed even if the disk is behind: it writes only frames that this node has agreed to hold.
             Motion::Merge(_) if self.room() != Room::Full => Ok(()),
             Motion::Elect(_)
             | Motion::Compare { .. }

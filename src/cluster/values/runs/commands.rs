@@ -240,17 +240,15 @@ impl Commands {
         self.call_at(0)
     }
 
-    /// The first command, if it may go straight to its key when no other shares its batch: a small write to one key
-    /// with a short reply.
+    /// The first command, if it may go straight to its key when no other shares its batch: a small SET without options,
+    /// or a small write with [`Flags::LONE`].
     #[must_use]
     pub fn lone_call(&self) -> Option<Call> {
         let (entry, start) = (self.entries.get(self.first)?, self.start());
         let is_small = entry.end.1 - start.1 == 1 && entry.end.0 - start.0 < REDIS_LARGE_SET_BYTES;
-        let has_short_reply = |call: &Call| match call.spec.flags.has(Flags::SET) {
-            true => !call.args.iter().skip(3).any(|word| word.eq_ignore_ascii_case(b"get")),
-            false => call.spec.flags.has(Flags::SHORT_REPLY),
-        };
-        (is_small && entry.writes && !entry.needs_batch).then(|| self.first_call())?.filter(has_short_reply)
+        let call = (is_small && entry.writes && !entry.needs_batch).then(|| self.first_call())??;
+        let flags = call.spec.flags;
+        (flags.has(Flags::LONE) || (flags.has(Flags::SET) && call.args.len() == 3)).then_some(call)
     }
 
     /// Makes the first command go in a batch even if it is alone.

@@ -10,9 +10,9 @@ use crate::commands::{
 };
 
 pub(super) const STRINGS: &[Spec] = &[
-    write("append", 3, ONE, strings::append).with(Flags::SHORT_REPLY),
-    write("decr", 2, ONE, strings::decr).with(Flags::SHORT_REPLY),
-    write("decrby", 3, ONE, strings::decrby).with(Flags::SHORT_REPLY),
+    write("append", 3, ONE, strings::append).with(Flags::LONE),
+    write("decr", 2, ONE, strings::decr).with(Flags::LONE),
+    write("decrby", 3, ONE, strings::decrby).with(Flags::LONE),
     write("delex", -2, ONE, strings::delex).with(Flags::SHRINKS),
     write("delifeq", 3, ONE, strings::delifeq).with(Flags::SHRINKS),
     read("digest", 2, ONE, strings::digest),
@@ -21,18 +21,18 @@ pub(super) const STRINGS: &[Spec] = &[
     write("getex", -2, ONE, strings::getex).with(Flags::SHRINKS).with(Flags::TIMES),
     read("getrange", 4, ONE, strings::getrange),
     write("getset", 3, ONE, strings::getset),
-    write("incr", 2, ONE, strings::incr).with(Flags::SHORT_REPLY),
-    write("incrby", 3, ONE, strings::incrby).with(Flags::SHORT_REPLY),
+    write("incr", 2, ONE, strings::incr).with(Flags::LONE),
+    write("incrby", 3, ONE, strings::incrby).with(Flags::LONE),
     write("incrbyfloat", 3, ONE, strings::incrbyfloat),
     read("mget", -2, ALL, strings::mget).with(Flags::SPLITS),
     write("mset", -3, PAIRS, strings::mset).with(Flags::OVERWRITES).with(Flags::SPLITS),
     write("msetex", -4, Keys::CountedPairs, strings::msetex),
     write("msetnx", -3, PAIRS, strings::msetnx),
-    write("psetex", 4, ONE, strings::psetex).with(Flags::SHORT_REPLY).with(Flags::OVERWRITES),
+    write("psetex", 4, ONE, strings::psetex).with(Flags::OVERWRITES),
     write("set", -3, ONE, strings::set).with(Flags::SET),
-    write("setex", 4, ONE, strings::setex).with(Flags::SHORT_REPLY).with(Flags::OVERWRITES),
-    write("setnx", 3, ONE, strings::msetnx).with(Flags::SHORT_REPLY),
-    write("setrange", 4, ONE, strings::setrange).with(Flags::SHORT_REPLY),
+    write("setex", 4, ONE, strings::setex).with(Flags::OVERWRITES),
+    write("setnx", 3, ONE, strings::msetnx),
+    write("setrange", 4, ONE, strings::setrange).with(Flags::LONE),
     read("strlen", 2, ONE, strings::strlen),
     read("substr", 4, ONE, strings::getrange),
 ];
@@ -44,11 +44,11 @@ pub(super) const BITS: &[Spec] = &[
     store("bitop", -4, range(2, -1, 1), bits::bitop),
     read("bitpos", -3, ONE, bits::bitpos),
     read("getbit", 3, ONE, bits::getbit),
-    write("setbit", 4, ONE, bits::setbit).with(Flags::SHORT_REPLY),
+    write("setbit", 4, ONE, bits::setbit),
 ];
 
 pub(super) const HYPERLOGLOG: &[Spec] = &[
-    write("pfadd", -2, ONE, hyperloglog::pfadd).with(Flags::SHORT_REPLY),
+    write("pfadd", -2, ONE, hyperloglog::pfadd),
     read("pfcount", -2, ALL, hyperloglog::pfcount),
     store("pfmerge", -2, ALL, hyperloglog::pfmerge),
 ];
@@ -56,7 +56,6 @@ pub(super) const HYPERLOGLOG: &[Spec] = &[
 pub(super) const GENERIC: &[Spec] = &[
     write("copy", -3, TWO, keys::copy).needing(Right::Store { target: 1 }),
     write("del", -2, ALL, keys::del)
-        .with(Flags::SHORT_REPLY)
         .with(Flags::SHRINKS)
         .with(Flags::DELETES)
         .with(Flags::SPLITS)
@@ -73,29 +72,16 @@ pub(super) const GENERIC: &[Spec] = &[
     read("touch", -2, ALL, keys::exists).with(Flags::SPLITS),
     read("type", 2, ONE, keys::kind),
     write("unlink", -2, ALL, keys::del)
-        .with(Flags::SHORT_REPLY)
         .with(Flags::SHRINKS)
         .with(Flags::DELETES)
         .with(Flags::SPLITS)
         .needing(Right::Delete),
-    write("expire", -3, ONE, expiry::expire).with(Flags::SHORT_REPLY).with(Flags::SHRINKS).with(Flags::TIMES),
-    write("expireat", -3, ONE, expiry::expireat)
-        .with(Flags::SHORT_REPLY)
-        .with(Flags::SHRINKS)
-        .with(Flags::TIMES),
+    write("expire", -3, ONE, expiry::expire).with(Flags::SHRINKS).with(Flags::TIMES),
+    write("expireat", -3, ONE, expiry::expireat).with(Flags::SHRINKS).with(Flags::TIMES),
     read("expiretime", 2, ONE, expiry::expiretime).with(Flags::UNVERSIONED),
-    write("persist", 2, ONE, expiry::persist)
-        .with(Flags::SHORT_REPLY)
-        .with(Flags::SHRINKS)
-        .with(Flags::TIMES),
-    write("pexpire", -3, ONE, expiry::pexpire)
-        .with(Flags::SHORT_REPLY)
-        .with(Flags::SHRINKS)
-        .with(Flags::TIMES),
-    write("pexpireat", -3, ONE, expiry::pexpireat)
-        .with(Flags::SHORT_REPLY)
-        .with(Flags::SHRINKS)
-        .with(Flags::TIMES),
+    write("persist", 2, ONE, expiry::persist).with(Flags::SHRINKS).with(Flags::TIMES),
+    write("pexpire", -3, ONE, expiry::pexpire).with(Flags::SHRINKS).with(Flags::TIMES),
+    write("pexpireat", -3, ONE, expiry::pexpireat).with(Flags::SHRINKS).with(Flags::TIMES),
     read("pexpiretime", 2, ONE, expiry::pexpiretime).with(Flags::UNVERSIONED),
     read("pttl", 2, ONE, expiry::pttl).with(Flags::UNVERSIONED),
     read("ttl", 2, ONE, expiry::ttl).with(Flags::UNVERSIONED),
@@ -118,20 +104,20 @@ const OBJECT: &[Spec] = &[
 ];
 
 pub(super) const HASHES: &[Spec] = &[
-    write("hdel", -3, ONE, hashes::hdel).with(Flags::SHORT_REPLY).with(Flags::SHRINKS),
+    write("hdel", -3, ONE, hashes::hdel).with(Flags::SHRINKS),
     read("hexists", 3, ONE, hashes::hexists),
     read("hget", 3, ONE, hashes::hget),
     read("hgetall", 2, ONE, hashes::hgetall),
-    write("hincrby", 4, ONE, hashes::hincrby).with(Flags::SHORT_REPLY),
+    write("hincrby", 4, ONE, hashes::hincrby).with(Flags::LONE),
     write("hincrbyfloat", 4, ONE, hashes::hincrbyfloat),
     read("hkeys", 2, ONE, hashes::hkeys),
     read("hlen", 2, ONE, hashes::hlen),
     read("hmget", -3, ONE, hashes::hmget),
-    write("hmset", -4, ONE, hashes::hmset).with(Flags::SHORT_REPLY),
+    write("hmset", -4, ONE, hashes::hmset).with(Flags::LONE),
     read("hrandfield", -2, ONE, hashes::hrandfield),
     read("hscan", -3, ONE, hashes::hscan),
-    write("hset", -4, ONE, hashes::hset).with(Flags::SHORT_REPLY),
-    write("hsetnx", 4, ONE, hashes::hsetnx).with(Flags::SHORT_REPLY),
+    write("hset", -4, ONE, hashes::hset).with(Flags::LONE),
+    write("hsetnx", 4, ONE, hashes::hsetnx),
     read("hstrlen", 3, ONE, hashes::hstrlen),
     read("hvals", 2, ONE, hashes::hvals),
     write("hexpire", -6, ONE, field_expiry::hexpire).with(Flags::SHRINKS).with(Flags::TIMES),
@@ -161,20 +147,20 @@ pub(super) const LISTS: &[Spec] = &[
     write("lmpop", -4, counted(1), lists::lmpop).with(Flags::SHRINKS),
     write("lpop", -2, ONE, lists::lpop).with(Flags::SHRINKS),
     read("lpos", -3, ONE, lists::lpos),
-    write("lpush", -3, ONE, lists::lpush).with(Flags::SHORT_REPLY),
-    write("lpushx", -3, ONE, lists::lpushx).with(Flags::SHORT_REPLY),
+    write("lpush", -3, ONE, lists::lpush).with(Flags::LONE),
+    write("lpushx", -3, ONE, lists::lpushx),
     read("lrange", 4, ONE, lists::lrange),
     write("lrem", 4, ONE, lists::lrem).with(Flags::SHRINKS),
     write("lset", 4, ONE, lists::lset),
     write("ltrim", 4, ONE, lists::ltrim).with(Flags::SHRINKS),
     write("rpop", -2, ONE, lists::rpop).with(Flags::SHRINKS),
     write("rpoplpush", 3, TWO, lists::rpoplpush).with(Flags::MOVES),
-    write("rpush", -3, ONE, lists::rpush).with(Flags::SHORT_REPLY),
-    write("rpushx", -3, ONE, lists::rpushx).with(Flags::SHORT_REPLY),
+    write("rpush", -3, ONE, lists::rpush).with(Flags::LONE),
+    write("rpushx", -3, ONE, lists::rpushx),
 ];
 
 pub(super) const SETS: &[Spec] = &[
-    write("sadd", -3, ONE, sets::sadd).with(Flags::SHORT_REPLY),
+    write("sadd", -3, ONE, sets::sadd),
     read("scard", 2, ONE, sets::scard),
     read("sdiff", -2, ALL, algebra::sdiff),
     store("sdiffstore", -3, ALL, algebra::sdiffstore),
@@ -187,7 +173,7 @@ pub(super) const SETS: &[Spec] = &[
     write("smove", 4, TWO, sets::smove).with(Flags::SHRINKS),
     write("spop", -2, ONE, sets::spop).with(Flags::SHRINKS),
     read("srandmember", -2, ONE, sets::srandmember),
-    write("srem", -3, ONE, sets::srem).with(Flags::SHORT_REPLY).with(Flags::SHRINKS),
+    write("srem", -3, ONE, sets::srem).with(Flags::SHRINKS),
     read("sscan", -3, ONE, sets::sscan),
     read("sunion", -2, ALL, algebra::sunion),
     store("sunionstore", -3, ALL, algebra::sunionstore),
@@ -201,7 +187,7 @@ pub(super) const SORTED_SETS: &[Spec] = &[
     blocking("bzpopmin", -3, range(1, -2, 1), sorted::bzpopmin)
         .with(Flags::SHRINKS)
         .with(Flags::POPS_MEMBERS),
-    write("zadd", -4, ONE, sorted::zadd).with(Flags::SHORT_REPLY),
+    write("zadd", -4, ONE, sorted::zadd),
     read("zcard", 2, ONE, sorted::zcard),
     write("zincrby", 4, ONE, sorted::zincrby),
     write("zmpop", -4, counted(1), sorted::zmpop).with(Flags::SHRINKS),
@@ -210,7 +196,7 @@ pub(super) const SORTED_SETS: &[Spec] = &[
     write("zpopmin", -2, ONE, sorted::zpopmin).with(Flags::SHRINKS),
     read("zrandmember", -2, ONE, sorted::zrandmember),
     read("zrank", -3, ONE, sorted::zrank),
-    write("zrem", -3, ONE, sorted::zrem).with(Flags::SHORT_REPLY).with(Flags::SHRINKS),
+    write("zrem", -3, ONE, sorted::zrem).with(Flags::SHRINKS),
     read("zrevrank", -3, ONE, sorted::zrevrank),
     read("zscan", -3, ONE, sorted::zscan),
     read("zscore", 3, ONE, sorted::zscore),

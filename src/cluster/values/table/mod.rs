@@ -200,8 +200,9 @@ impl Flags {
     pub const GET: Self = Self(1 << 9);
     /// The command is SET, whose options decide whether it overwrites. Without options it can be sent as a native put.
     pub const SET: Self = Self(1 << 10);
-    /// The command is a write whose reply has no stored value, so that its key can keep the reply for a retry.
-    pub const SHORT_REPLY: Self = Self(1 << 16);
+    /// The command changes its key unless it fails, and its reply has no stored value. So the key can keep that reply
+    /// for a retry at no further cost, and the command needs no batch.
+    pub const LONE: Self = Self(1 << 16);
     /// The command's reply may depend on the time or on its key's expiry, which change without a new version.
     pub const UNVERSIONED: Self = Self(1 << 17);
     /// The command may carry a password.

@@ -330,7 +330,9 @@ impl Queue {
         let [BatchedRun { submission: first, count }, others @ ..] = &self.runs[..] else { return };
         let (batch_id, local, seed) = (in_flight.vacant_key(), cx.local, cx.random.draw());
         let (draft, is_alone) = (std::mem::take(&mut self.draft), *count == 1 && others.is_empty());
-        let lone = is_alone.then(|| lone::ask(&first.database, &first.commands, seed)).flatten();
+        let lone = is_alone
+            .then(|| lone::ask(&first.database, &first.commands, seed, local.time.is_some()))
+            .flatten();
         let is_lone = lone.is_some();
         let ask = lone.unwrap_or_else(|| {
             let sectors = local.table.map_or(1, |table| table.sectors.len());

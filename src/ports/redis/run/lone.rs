@@ -2,7 +2,7 @@
 //!
 //! A batch keeps its receipt in a register of its own, so even one SET would change two keys, and be held, merged and
 //! released as a frame. Alone, the write keeps its receipt in its key, and needs only one `Accept`. That suits only
-//! commands with short replies, because the receipt is stored again with each change of the key.
+//! commands that change the key anyway and have short replies, because the receipt is stored with the key's value.
 
 use super::ask::Ask;
 use super::errors::UNEXPECTED;
@@ -16,12 +16,14 @@ use gtstore_values::table::Flags;
 use std::slice;
 
 /// The request for the first of these commands; `None` if it needs a batch. `seed` is random.
-pub(super) fn ask(database: &Database, commands: &Commands, seed: u64) -> Option<Ask> {
+pub(super) fn ask(database: &Database, commands: &Commands, seed: u64, knows_time: bool) -> Option<Ask> {
     let call = commands.lone_call()?;
     Some(match &call.args[..] {
         [_, key, value] if call.spec.flags.has(Flags::SET) => {
             Ask::overwrite(database, key, Content::Value(value.clone()))
         }
+        // Outside a batch every other write waits for the cluster's time, even if its key has no TTL.
+        _ if !knows_time => return None,
         _ => {
             let action = Head { time: None, seed, guard: None }.run_all(slice::from_ref(&call), 1);
             Ask::batch(database, call.keys().next()?, action)

@@ -239,11 +239,13 @@ fn any_job(random: &mut SplitMix) -> Job {
 }
 
 #[test]
-fn only_a_lone_write_with_a_short_reply_goes_straight_to_its_key() {
-    let cases: [(&[&str], bool, Reply); 7] = [
+fn only_a_lone_write_that_surely_changes_its_key_and_has_a_short_reply_goes_straight_to_its_key() {
+    let cases: [(&[&str], bool, Reply); 9] = [
         (&["SET a 1"], true, Reply::OK),
         (&["INCR a"], true, Reply::Integer(2)),
-        (&["SET a 3 EX 100"], true, Reply::OK),
+        (&["SETNX a 0"], false, Reply::Integer(0)),
+        (&["DEL absent"], false, Reply::Integer(0)),
+        (&["SET a 3 EX 100"], false, Reply::OK),
         (&["HSET a f v"], true, Reply::WRONG_TYPE),
         (&["SET a 4 GET"], false, Reply::Bulk("3".into())),
         (&["GETDEL a"], false, Reply::Bulk("4".into())),

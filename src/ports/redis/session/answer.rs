@@ -68,10 +68,7 @@ fn land(cx: &mut Context<'_>, pending: PendingJob<Then>, outcome: Outcome) {
     }
     let (PendingJob { command, started, then, .. }, now) = (pending, cx.now.mono);
     let took_us = now.micros_since(started);
-    time(cx, took_us, || (command, None));
-    if cx.shared.activity.sampler.may_pick(took_us) {
-        noting::offer_job(cx, took_us, command.0, &reply);
-    }
+    observe(cx, took_us, command, &reply);
     match then {
         Then::Exec(_) => refusals::note_exec(cx, &reply),
         // A blocked command's refusal is counted when that command ends.
@@ -143,6 +140,14 @@ fn land_commands(
 
 fn time(cx: &mut Context<'_>, took_us: u64, describe: impl FnOnce() -> Shown) {
     cx.shared.activity.time(cx.now.wall, took_us, describe, (cx.session.peer, &cx.session.choices.name));
+}
+
+/// Shows a command, given by its name and its number of words, to the slow log and the sampler.
+pub(super) fn observe(cx: &mut Context<'_>, took_us: u64, command: (&'static str, usize), reply: &Reply) {
+    time(cx, took_us, || (command, None));
+    if cx.shared.activity.sampler.may_pick(took_us) {
+        noting::offer_job(cx, took_us, command.0, reply);
+    }
 }
 
 /// Writes and counts the replies to commands, each with the command's name.

@@ -4,7 +4,7 @@
 //! protocol and database cannot change under it.
 
 use super::access;
-use super::answer::{add_own_replies, answer, answer_all, land_all};
+use super::answer::{add_own_replies, answer, answer_all, land_all, observe};
 use super::blocked;
 use super::commands;
 use super::gather;
@@ -196,6 +196,7 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
         Some(ms) => blocked::begin(cx, call, ms),
         None if gather::takes(cx, &call) => gather::start_with(cx, &call, reach),
         None if let Some(reply) = read_own_copy(cx, &call) => {
+            observe(cx, 0, (call.spec.name, call.args.len()), &reply);
             answer_all(cx, 0, std::iter::once((call.spec.name, reply)));
         }
         None => {

@@ -79,7 +79,7 @@ pub fn own_string<'a>(keyspace: &str, key: &[u8], now: Now, env: &'a Env) -> Opt
 }
 
 /// A key's string, or `Some(None)` if it has no value. `None` if it is anything but a short string in memory that has
-/// no lock and has surely not expired.
+/// no lock, or if its TTL has surely run out.
 #[inline]
 fn short_string<'a>(
     found: &Found,
