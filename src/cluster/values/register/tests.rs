@@ -193,7 +193,9 @@ proptest! {
     ) {
         let (length, content) = (bytes.len() as u64, Content::Value(bytes.into()));
         let read = Register::open(&Sibling { stamp: Stamp(count), content, ..stored(&Register::default()) });
-        prop_assert!(read.is_err() || 24 + count <= length);
+        // From `MEASURED` on, the register itself gives the bytes of its receipts, in two bytes.
+        let least = if count < Envelope::MEASURED { count } else { 2 };
+        prop_assert!(read.is_err() || 24 + least <= length);
     }
 }
 
