@@ -2,9 +2,9 @@
 
 use super::bounds::keyspace;
 use super::client::Client;
-use super::files::{run, says};
 use super::store::clients;
 use crate::common::cluster::Cluster;
+use crate::common::secure::{gtstore, printed};
 use crate::common::{STORAGE, wait_until};
 use gtstore::client::{Comparison, Op, Reason, Relation, Transaction, WatchEvent, WatchFrom, Watched};
 use std::process::Command;
@@ -58,14 +58,14 @@ fn native_requests_read_and_change_a_string_in_pages() {
 fn a_string_in_pages_is_exported_restored_dumped_and_read_from_the_disk() {
     let mut cluster = Cluster::new(3, 3);
     let text = write(&mut Client::of(&mut cluster.nodes[0]), "key");
+    let (manager, backups) = (cluster.manager.addr(), cluster.path("backups"));
+    let run = |args: &[&str]| printed(gtstore(&[], &[&["--manager", &manager], args].concat(), ""));
     for format in ["jsonl", "csv"] {
-        says(run(&cluster, &["export", "-", "-k", "redis-0", "--format", format], ""), 0, &text);
+        assert!(run(&["export", "-", "-k", "redis-0", "--format", format]).contains(&text), "{format}");
     }
-    let backups = cluster.path("backups");
-    says(run(&cluster, &["backup", "create", backups.to_str().unwrap()], ""), 0, "");
-    let restore = ["backup", "restore", backups.to_str().unwrap(), "-k", "redis-0", "--as", "redis-1"];
-    says(run(&cluster, &restore, ""), 0, "");
-    says(run(&cluster, &["get", "key", "-k", "redis-1"], ""), 0, &text[8000..9000]);
+    run(&["backup", "create", backups.to_str().unwrap()]);
+    run(&["backup", "restore", backups.to_str().unwrap(), "-k", "redis-0", "--as", "redis-1"]);
+    assert!(run(&["get", "key", "-k", "redis-1"]).contains(&text));
 
     cluster.kill_all();
     let has_string = |dir| {
