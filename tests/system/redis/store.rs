@@ -229,7 +229,8 @@ fn no_command_reaches_a_reserved_key() {
 fn the_keys_of_a_transaction_share_its_limits() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
-    let growing: Vec<_> = (0..40).map(|at| format!("SETRANGE v{at} 1000000 x")).collect();
+    // Under keys this long strings stay flat. In pages, their zeros would take no room.
+    let growing: Vec<_> = (0..40).map(|at| format!("SETRANGE {at:01010} 1000000 x")).collect();
     assert!(exec(&mut client, &growing.iter().map(String::as_str).collect::<Vec<_>>()).starts_with("-ERR"));
     assert_eq!(client.ask("DBSIZE"), "0");
 }
