@@ -1,9 +1,9 @@
 //! Table deltas: the changes since an earlier epoch, sent instead of the whole table.
 //!
-//! Each sector carries the epoch of its last change. Members and keyspaces do not, so a process that follows the
-//! table tracks their epochs in [`Ages`].
+//! Each sector carries the epoch of its last change. Members, keyspaces and leaders do not, so a process that follows
+//! the table tracks their epochs in [`Ages`].
 
-use super::{Change, Keyspace, Member, Sector, Table};
+use super::{Change, Keyspace, Leaders, Member, Sector, Table};
 use crate::types::{Epoch, KeyspaceId, NodeId, SectorId};
 use std::collections::BTreeMap;
 
@@ -28,6 +28,8 @@ pub struct Changes {
     pub sectors: Vec<(SectorId, Sector)>,
     /// The complete list of staged changes.
     pub staged: Vec<Change>,
+    /// All leaders, if any has changed. That happens only from level 11 on.
+    pub leaders: Option<Leaders>,
 }
 
 impl Changes {
@@ -41,6 +43,9 @@ impl Changes {
         next.client_addrs.extend(self.client_addrs.clone());
         next.keyspaces.extend(self.keyspaces.iter().cloned());
         next.staged.clone_from(&self.staged);
+        if let Some(leaders) = &self.leaders {
+            next.leaders.clone_from(leaders);
+        }
         for (id, sector) in &self.sectors {
             if let Some(place) = next.sectors.get_mut(usize::from(id.0)) {
                 place.clone_from(sector);
@@ -50,13 +55,14 @@ impl Changes {
     }
 }
 
-/// The epochs in which this process last saw each member and keyspace change.
+/// The epochs in which this process last saw each member, each keyspace and the leaders change.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Ages {
     /// The epoch at which tracking began. Earlier changes are unknown.
     from: Epoch,
     members: BTreeMap<NodeId, Epoch>,
     keyspaces: BTreeMap<KeyspaceId, Epoch>,
+    leaders: Epoch,
 }
 
 impl Ages {
@@ -73,7 +79,6 @@ impl Ages {
         if old.level != new.level
             || old.resize != new.resize
             || old.homes != new.homes
-            || old.leaders != new.leaders
             || old.managers != new.managers
             || old.machines != new.machines
             || old.states != new.states
@@ -96,6 +101,9 @@ impl Ages {
             if old.keyspaces.get(&id) != Some(keyspace) {
                 self.keyspaces.insert(id, new.epoch);
             }
+        }
+        if old.leaders != new.leaders {
+            self.leaders = new.epoch;
         }
         self
     }
@@ -124,6 +132,7 @@ impl Ages {
             keyspaces: table.keyspaces.iter().filter(added).map(|(&id, entry)| (id, entry.clone())).collect(),
             sectors: moved.map(|(id, sector)| (id, sector.clone())).collect(),
             staged: table.staged.clone(),
+            leaders: (self.leaders > since).then(|| table.leaders.clone()),
         })
     }
 }

@@ -1,6 +1,6 @@
 //! Encodes the changes between two tables, and applies them.
 
-use super::field::List;
+use super::field::{List, Plain, Trailing};
 use super::layout::structs;
 use super::level::table_level;
 use super::table::{ClientAddrs, encode_table};
@@ -46,5 +46,6 @@ structs! {
     Changes {
         since, epoch, sum, next_node, members: List<MEMBERS_MAX>, client_addrs: ClientAddrs,
         keyspaces: List<KEYSPACES_MAX>, sectors: List<SECTORS_MAX>, staged: List<STAGED_MAX>,
+        leaders: Trailing<Plain>,
     }
 }

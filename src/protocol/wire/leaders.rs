@@ -1,4 +1,4 @@
-//! The encoding of a table's leaders, within the [wrapper of the states](super::level).
+//! The encoding of a table's leaders, within the [wrapper of the states](super::level) and in a delta.
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Field, List};
@@ -15,21 +15,25 @@ structs! {
     Choice { leader, successor }
 }
 
-pub(super) fn write(leaders: &Leaders, out: &mut Writer) {
-    Field::<Records>::write(&Vec::<Record>::from_iter(leaders.groups.clone()), out);
-}
+impl Field for Leaders {
+    const BYTES_MIN: usize = size_of::<u32>();
 
-/// Reads at least one record. Groups and their holders must ascend, so that each table has one encoding.
-pub(super) fn read(reader: &mut Reader) -> Result<Leaders, DecodeError> {
-    let records: Vec<Record> = Field::<Records>::read(reader, "leaders")?;
-    let is_valid = |(holders, turns): &Record| {
-        let fits = |it: &Choice| {
-            it.leader != it.successor && usize::from(it.leader.max(it.successor)) < holders.len()
-        };
-        holders.is_sorted_by(|a, b| a < b) && turns.len() == holders.len() && turns.iter().all(fits)
-    };
-    if records.is_empty() || !records.is_sorted_by(|a, b| a.0 < b.0) || !records.iter().all(is_valid) {
-        return Err(DecodeError::Invalid("leaders"));
+    fn write(&self, out: &mut Writer) {
+        Field::<Records>::write(&Vec::<Record>::from_iter(self.groups.clone()), out);
     }
-    Ok(Leaders { groups: records.into_iter().collect() })
+
+    /// Groups and their holders must ascend, so that each table has one encoding.
+    fn read(reader: &mut Reader, name: &'static str) -> Result<Self, DecodeError> {
+        let records: Vec<Record> = Field::<Records>::read(reader, name)?;
+        let is_valid = |(holders, turns): &Record| {
+            let fits = |it: &Choice| {
+                it.leader != it.successor && usize::from(it.leader.max(it.successor)) < holders.len()
+            };
+            holders.is_sorted_by(|a, b| a < b) && turns.len() == holders.len() && turns.iter().all(fits)
+        };
+        if !records.is_sorted_by(|a, b| a.0 < b.0) || !records.iter().all(is_valid) {
+            return Err(DecodeError::Invalid(name));
+        }
+        Ok(Self { groups: records.into_iter().collect() })
+    }
 }

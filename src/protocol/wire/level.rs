@@ -11,7 +11,6 @@
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Ascending, Field, List, Max};
 use super::layout::structs;
-use super::leaders;
 use super::resize;
 use super::revisions::summed;
 use super::table::checked;
@@ -19,7 +18,7 @@ use crate::limits::{
     ADDR_BYTES_MAX, KEYSPACES_MAX, LOST_HOLDERS_MAX, MANAGER_BODY_BYTES_MAX, MANAGERS_MAX, MEMBERS_MAX,
     SECTORS_MAX,
 };
-use crate::ring::{Homes, KeyspaceState, Level, Loss, LostCopies, Managers, SectorSet, Table};
+use crate::ring::{Homes, KeyspaceState, Leaders, Level, Loss, LostCopies, Managers, SectorSet, Table};
 use bytes::Bytes;
 
 /// An outer layer around an encoded table, by which a later release adds fields, and the functions that encode those
@@ -91,7 +90,7 @@ fn write_states(table: &Table, out: &mut Writer) {
         table.homes.write(out);
     }
     if !table.leaders.is_empty() {
-        leaders::write(&table.leaders, out);
+        table.leaders.write(out);
     }
 }
 
@@ -113,7 +112,10 @@ fn read_states(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError
         }
     }
     if reader.left() > 0 {
-        table.leaders = leaders::read(reader)?;
+        table.leaders = Leaders::read(reader, "leaders")?;
+        if table.leaders.is_empty() {
+            return Err(DecodeError::Invalid("leaders"));
+        }
     }
     let is_valid = table.level >= Level::ELEVEN && has_states(table);
     if is_valid { Ok(()) } else { Err(DecodeError::Invalid("states")) }

@@ -723,6 +723,7 @@ fn changes() -> Changes {
         keyspaces: vec![(KeyspaceId(1), carts)],
         sectors: vec![(SectorId(0), table.sectors[0].clone())],
         staged: table.staged,
+        leaders: None,
     }
 }
 

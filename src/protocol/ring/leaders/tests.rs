@@ -1,9 +1,11 @@
 //! Tests how evenly leaders are dealt, and how few of them change with the table.
 
 use super::*;
-use crate::ring::{Durability, KeyspaceSettings, Member, MemberState, plan};
+use crate::ring::{Ages, Changes, Durability, KeyspaceSettings, Member, MemberState, plan};
 use crate::types::{ClusterId, DiskUuid, Epoch, SectorId};
-use crate::wire::{decode_table, encode_table};
+use crate::wire::codec::{Reader, Writer};
+use crate::wire::field::Field;
+use crate::wire::{changed_table, decode_table, encode_table, table_sum};
 
 const SECTORS: u16 = 1024;
 const FIRST: KeyspaceId = KeyspaceId::FIRST_STRONG;
@@ -205,5 +207,21 @@ fn a_record_that_names_no_holder_is_not_decoded() {
         let mut table = table.clone();
         table.leaders.groups.values_mut().for_each(damage);
         assert!(decode_table(encode_table(&table)).is_err());
+    }
+}
+
+#[test]
+fn a_delta_carries_the_leaders_only_if_they_have_changed() {
+    let first = formed(Level::NEWEST, 0, &[100; 5]);
+    let second = joining(&first, 0);
+    let third = after(&second, |next| add(next, 0, 100));
+    let (ages, bytes) =
+        (Ages::new(&first).following(&first, &second).following(&second, &third), encode_table(&third));
+    for (base, has_leaders) in [(&first, true), (&second, false)] {
+        let mut out = Writer::default();
+        ages.changes(&third, table_sum(&bytes), base.epoch).unwrap().write(&mut out);
+        let changes = Changes::read(&mut Reader::new(out.into_bytes()), "changes").unwrap();
+        assert_eq!(changes.leaders.is_some(), has_leaders);
+        assert_eq!(changed_table(base, &changes).as_ref(), Some(&bytes));
     }
 }
