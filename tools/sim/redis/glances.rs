@@ -5,12 +5,14 @@
 
 use super::Run;
 use super::workload::Op;
-use crate::process::ProcId;
+use crate::climate::Climate;
 use std::collections::BTreeMap;
 
 /// The keys of one race, and the glances at them.
-const LINKS: u64 = 6;
-const GLANCES: usize = 4;
+const LINKS: u64 = 8;
+const GLANCES: usize = 6;
+/// How many races follow the healing.
+const CALM_RACES: usize = 12;
 
 /// For each glance, the keys that it has read, in order, and whether it has found them.
 #[derive(Debug, Default)]
@@ -51,11 +53,19 @@ impl Run {
                 .push_back(links.iter().rev().map(|&link| Op::Glance { glance, link }).collect());
         }
         (self.clients[writer].next_us, self.clients[reader].next_us) = (0, 0);
-        // A leader that stalls reads its keys much later than the others do.
-        let nodes: Vec<ProcId> = self.world.nodes().map(|(proc, _)| proc).collect();
-        if let Some(&node) = self.rng.pick(&nodes) {
-            let pause_us = self.rng.range(10_000, 200_000);
-            self.world.pause(node, pause_us);
+    }
+
+    /// Runs races without faults, but with some messages so slow that a whole write overtakes them.
+    pub(super) fn race_with_slow_messages(&mut self) {
+        let before = self.world.climate;
+        self.world.climate =
+            Climate { latency_us: (500, 2000), slow_per_mille: 100, ordered: false, ..before };
+        for _ in 0..CALM_RACES {
+            self.race(0);
+            while self.is_busy() {
+                self.step(false);
+            }
         }
+        self.world.climate = before;
     }
 }

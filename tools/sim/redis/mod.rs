@@ -40,8 +40,6 @@ use streams::{STREAMS, StreamOp};
 use workload::{Op, Workload};
 
 const CLIENTS: usize = 4;
-/// How many races of reads and writes follow the healing.
-const CALM_RACES: usize = 8;
 /// Time limit for the cluster to form, and to heal.
 const SETTLE_US: u64 = 60_000_000;
 /// No refused command can have failed with an error within this many microseconds of being sent, because the Redis port
@@ -104,12 +102,7 @@ fn play(seed: u64, ops: usize, planted: Planted, keeps_journal: bool) -> (RedisR
         run.step(true);
     }
     run.heal(nodes);
-    for _ in 0..CALM_RACES {
-        run.race(0);
-        while run.is_busy() {
-            run.step(false);
-        }
-    }
+    run.race_with_slow_messages();
     run.workload.last_looks(CLIENTS).into_iter().for_each(|(client, op)| run.demand(client, op));
     (0..STREAMS).for_each(|stream| run.demand(0, Op::Stream(StreamOp::Audit(stream))));
     // Overwrite a large set in an otherwise idle shard. That leaves pages without a collection, which must be cleaned
@@ -249,7 +242,7 @@ impl Run {
         if self.clients[at].sent.is_some() || self.world.now_us < self.clients[at].next_us {
             return;
         }
-        if self.clients[at].planned.is_empty() && self.left > 0 && self.rng.once_in(16) {
+        if self.clients[at].planned.is_empty() && self.left > 0 && self.rng.once_in(32) {
             self.race(at);
         }
         let client = &mut self.clients[at];
