@@ -25,7 +25,9 @@ fn each_of_four_nodes_leads_a_quarter_of_the_sectors_and_serves_their_keys() {
     let mut store = cluster.store_in("redis-0", 1);
     for key in (0..KEYS).map(|at| format!("key:{at}")) {
         let leader = leader_of(table.sector_of(key.as_bytes()));
-        wait_until("the dealt leader", || store.get(&key).ok().filter(|got| got.by.coordinator == leader));
+        wait_until("the dealt leader", || {
+            store.put(&key, "v").ok().filter(|put| put.by.coordinator == leader)
+        });
     }
 }
 
