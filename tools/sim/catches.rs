@@ -139,7 +139,7 @@ pub const CATCHES: &[Catch] = &[
     bug(ConfirmSealEarly, Flushes, 3, "for Keys"),
     bug(FailFlushEarly, Flushes, 1, "for Keys"),
     bug(MoveBehindOrder, Prefixes, 0, "for Keys"),
-    bug(EmptiedByPrefix, Prefixes, 0, "for Keys"),
+    bug(EmptiedByPrefix, Prefixes, 1, "for Keys"),
     bug(OvertakeWaiters, Waiters, 0, ""),
     bug(AwaitSilentWaiter, Waiters, 0, ""),
     bug(WakeOnlyByFrames, Waiters, 0, ""),
