@@ -69,6 +69,9 @@ pub(crate) const SLICE_BYTES: usize = 128 << 10;
 /// Bytes that each additional command counts toward `SLICE_BYTES`, on top of its key. Each command walks the hash's
 /// trees again.
 pub(crate) const SLICE_COMMAND_BYTES: usize = 192;
+/// The size of the blocks that hold an import's small keys and values, in bytes. One write that is retried keeps its
+/// whole block in memory.
+pub(crate) const IMPORT_BLOCK_BYTES: usize = 4 << 10;
 /// Bytes of records that an import reads ahead.
 pub(crate) const IMPORT_QUEUE_BYTES: usize = 512 << 10;
 /// Writes that an import or a restore keeps in flight: at first, and at most. Each waits for a disk sync, so no more

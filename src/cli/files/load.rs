@@ -8,9 +8,10 @@ use super::record::{Content, Place, Record};
 use crate::ask::settings_in;
 use crate::cluster::placement::gather_new;
 use crate::exit::{CommandResult, Exit, Failure, exit_of};
+use crate::limits::IMPORT_BLOCK_BYTES;
 use crate::window::Window;
 use ahash::AHashMap;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use gtstore_client::store::{IN_FLIGHT_BYTES, entry, written};
 use gtstore_client::{Call, CallId, Context, Error, ErrorKind, Item, Outcome, Store, Target};
 use gtstore_net::clock;
@@ -55,6 +56,8 @@ pub(super) struct Load<'a> {
     keys: AHashMap<Bytes, Option<Box<Next>>>,
     waiting_bytes: usize,
     window: Window,
+    /// The rest of the block into which small keys and values are copied.
+    block: BytesMut,
     silence: Silence,
 }
 
@@ -84,13 +87,13 @@ struct Waiting {
 }
 
 /// A record that waits until an earlier write of its key has finished, together with its value.
-type Next = (Waiting, Vec<u8>);
+type Next = (Waiting, Bytes);
 
 /// The request that a record waits for.
 enum Step {
     /// In a `siblings` keyspace the key is read first, and the value written only if it is missing. A blind put
     /// would add a duplicate sibling with every import.
-    Looking { value: Vec<u8> },
+    Looking { value: Bytes },
     /// The put is in flight.
     Writing,
     /// A SET is in flight, for a string that no put can carry.
@@ -133,6 +136,7 @@ impl<'a> Load<'a> {
             keys: AHashMap::new(),
             waiting_bytes: 0,
             window: Window::new(),
+            block: BytesMut::new(),
             silence: Silence::default(),
         };
         load.read_settings().map(|()| load)
@@ -163,7 +167,7 @@ impl<'a> Load<'a> {
     /// Starts to write a record, once there is room for it.
     pub(super) fn submit(&mut self, place: Place, record: Record, tally: &mut Tally) -> CommandResult {
         let (size, Record { key, value, lifetime }) = (record.weight(), record);
-        let key = Bytes::from(key);
+        let key = self.keep(key);
         let waits_for_key = self.conflict == Conflict::Siblings || matches!(value, Content::Slice(_));
         self.make_room(tally)?;
         // Records with the same key run one at a time, so that the last one wins or sees the earlier ones.
@@ -173,7 +177,7 @@ impl<'a> Load<'a> {
         let mut waiting =
             Waiting { key: key.clone(), place, size, lifetime, replaced: 0, step: Step::Writing };
         let value = match value {
-            Content::String(value) => value,
+            Content::String(value) => self.keep(value),
             Content::Slice(slice) => {
                 self.add(waiting, slice, tally);
                 return Ok(());
@@ -243,6 +247,19 @@ impl<'a> Load<'a> {
         Ok(())
     }
 
+    /// Takes over a key or a value. Small ones are copied into shared blocks: freeing each by itself, thousands of
+    /// records later, would miss the CPU's cache.
+    fn keep(&mut self, bytes: Vec<u8>) -> Bytes {
+        if bytes.len() > IMPORT_BLOCK_BYTES / 8 {
+            return bytes.into();
+        }
+        if self.block.capacity() < bytes.len() {
+            self.block = BytesMut::with_capacity(IMPORT_BLOCK_BYTES);
+        }
+        self.block.extend_from_slice(&bytes);
+        self.block.split().freeze()
+    }
+
     fn item(&self, key: &Bytes, quorum: u8) -> Item {
         Item { key: key.clone(), ..self.store.item(b"", quorum) }
     }
@@ -275,10 +292,10 @@ impl<'a> Load<'a> {
         self.waiting.insert(call, Waiting { step: Step::Adding { offset, has_more }, ..waiting });
     }
 
-    fn put(&mut self, writing: Waiting, value: Vec<u8>, context: Option<Context>) {
+    fn put(&mut self, writing: Waiting, value: Bytes, context: Option<Context>) {
         if self.is_strong && (value.len() > VALUE_BYTES_MAX || writing.key.is_empty()) {
             let lifetime = writing.lifetime.or(self.store.options().ttl_ms.map(Lifetime::For));
-            let set = commands::for_string(&writing.key, value.into(), lifetime);
+            let set = commands::for_string(&writing.key, value, lifetime);
             let call = self.store.submit(commands::batch(self.store, &writing.key, [set]));
             self.waiting.insert(call, Waiting { step: Step::Setting, ..writing });
             return;
@@ -293,7 +310,7 @@ impl<'a> Load<'a> {
             Some(Lifetime::For(ms)) => Some(ms),
             None => item.ttl_ms,
         };
-        let call = self.store.submit(Call::Put { item, value: value.into(), context });
+        let call = self.store.submit(Call::Put { item, value, context });
         self.waiting.insert(call, writing);
     }
 
