@@ -18,6 +18,7 @@ use gtstore_protocol::ring::{
 use gtstore_protocol::types::{
     ConnId, DiskUuid, Epoch, Instant, KeyspaceId, NodeId, Now, RequestId, Shard, WallMs,
 };
+use gtstore_protocol::wire::backup::BackupReply;
 use gtstore_protocol::wire::client::{ClientReply, DataResult, Reason, Rejection, erasure};
 use gtstore_protocol::wire::encode_table;
 use gtstore_protocol::wire::local::{ChannelEvent, KeyPage};
@@ -92,6 +93,8 @@ pub(super) struct Cluster {
     pub(super) stepped: BTreeMap<RequestId, StepReply>,
     /// The reply to the last scan.
     pub(super) page: Option<Result<KeyPage, Rejection>>,
+    /// The reply to the last request of a backup.
+    pub(super) backup: Option<BackupReply>,
     /// What the nodes have told their Redis ports about pub/sub.
     pub(super) published: Vec<ChannelEvent>,
     /// The blocked Redis commands that the nodes have told their Redis ports to try, in that order.
@@ -210,6 +213,7 @@ impl Cluster {
             stepped: BTreeMap::new(),
             lost: None,
             page: None,
+            backup: None,
             published: Vec::new(),
             woken: Vec::new(),
             loses: |_| false,
@@ -498,6 +502,7 @@ impl Cluster {
                 };
                 self.send((kind, id, to.0), Input::Peer { conn: ConnId(id.into()), from, request, message });
             }
+            Output::Backup { message, .. } => self.backup = Some(message),
             Output::Manager(NodeToManager::AskTime(asked)) => {
                 self.send(own, Input::Manager(ManagerToNode::Time { asked, wall: self.now().wall }));
             }
