@@ -87,8 +87,8 @@ impl Engine {
         self.index.borrow_value(sibling.content.slot.filter(|_| !sibling.content.damaged)?)
     }
 
-    /// Like [`cached`](Self::cached), for a small value that is in the log too. The cache does not learn of the read, so
-    /// it may evict the value although it is in use.
+    /// Like [`cached`](Self::cached), for a small value that is in the log too. The cache does not learn of the read,
+    /// so it may evict the value although it is in use.
     #[must_use]
     #[inline]
     pub fn peek(&self, sibling: &Sibling<Stored>) -> Option<&[u8]> {

@@ -81,7 +81,9 @@ pub fn ignores(signal: i32) -> bool {
 /// A field of `/proc/self/status`.
 fn status(name: &str) -> Option<String> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    status.lines().find_map(|line| line.strip_prefix(name)).map(|text| text.trim().to_owned())
+    // The first line has the program's name, which could contain `name`.
+    let (_, text) = status.split_once('\n')?.1.split_once(name)?;
+    Some(text.lines().next()?.trim().to_owned())
 }
 
 /// The number of open descriptors, and their limit.

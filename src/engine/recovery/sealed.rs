@@ -93,7 +93,9 @@ impl<S: Storage, F: FnMut(Replayed<'_>)> Recovery<'_, S, F> {
                     if let Some(stretch) = stretches.peek().filter(|stretch| stretch.position < end) {
                         let extent = (at, stretch.end);
                         // The records of such a commit lie before the damage, so their shards were not noted.
-                        has_lost_commit |= matches!(outline.record, OutlineRecord::Commit(range) if range.start < stretch.position);
+                        if let OutlineRecord::Commit(range) = &outline.record {
+                            has_lost_commit |= range.start < stretch.position;
+                        }
                         lost.extend(place_of(&outline.record).map(|shard| (shard, (extent, stretch.what))));
                     }
                 }

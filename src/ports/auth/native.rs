@@ -70,6 +70,9 @@ pub fn permit_write(
     }
 }
 
+/// Allows or refuses an action that has these needs.
+type Decision<'a> = &'a dyn Fn(&'static str, &[Need<'_>]) -> Result<(), Refusal>;
+
 /// Decides on a bundle, and audits its puts as if each had come alone. If it is refused, its client sends them so.
 fn permit_bundle(caller: &Caller, keyspace: &str, puts: &[BundledPut]) -> Result<(), Refusal> {
     // A rate limit is applied request by request, so that a bundle could exceed it many times over.
@@ -77,7 +80,7 @@ fn permit_bundle(caller: &Caller, keyspace: &str, puts: &[BundledPut]) -> Result
         let need = "to send bundles of puts while it has a rate limit".to_owned();
         return Err(Refusal::Lacks { user: caller.name().to_owned(), need });
     }
-    let each = |decide: &dyn Fn(&'static str, &[Need<'_>]) -> Result<(), Refusal>| {
+    let each = |decide: Decision<'_>| {
         puts.iter().try_for_each(|put| match put.saved {
             Some(_) => decide("restore", &EVERYTHING),
             None => decide("put", &[Need::Write(Keys::One(keyspace, &put.key))]),

@@ -65,7 +65,7 @@ impl Bitmaps {
                 self.reads.push((bitmap, span, (0..8 * bytes.len() as u64).filter(is_set).collect()));
             }
             (BitmapOp::Read(bitmap), Told::Reply(Reply::Nil)) => {
-                self.reads.push((bitmap, span, BTreeSet::new()))
+                self.reads.push((bitmap, span, BTreeSet::new()));
             }
             (BitmapOp::Read(_), Told::Reply(_)) => return false,
             (BitmapOp::Read(_), Told::Failed | Told::Unknown) => {}

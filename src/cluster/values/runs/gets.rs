@@ -40,6 +40,10 @@ impl<'a> GetReplies<'a> {
     /// Adds the next GET's string, or `None` for a missing key. Returns false if the replies are too large for a batch.
     #[inline]
     pub fn add(&mut self, value: Option<&[u8]>) -> bool {
+        if let (0, Some(value), Some(count)) = (self.count, value, self.run_ends.last()) {
+            // The other values are probably of the same length, and growing would copy the replies.
+            self.replies.out().reserve((count * (value.len() + 8)).min(REDIS_RUNS_BYTES));
+        }
         let fits = match value {
             Some(value) => encode_bulk(value, self.replies.out(), REDIS_RUNS_BYTES),
             None => encode(&Reply::Nil, self.replies.out(), REDIS_RUNS_BYTES),

@@ -214,8 +214,11 @@ mod tests {
         decode_progress(ran.replies.all).unwrap().remove(0)
     }
 
+    /// The version of each key.
+    type Versions = fn(&[u8]) -> Option<u64>;
+
     /// The replies to a pipeline, with these versions in the two rounds.
-    fn replies(commands: &mut Commands, rounds: [fn(&[u8]) -> Option<u64>; 2]) -> Vec<Reply> {
+    fn replies(commands: &mut Commands, rounds: [Versions; 2]) -> Vec<Reply> {
         let (mut scatter, parts) = scatter(commands).unwrap();
         for (at, part) in parts.iter().enumerate() {
             let Progress { count, replies, .. } = run(part, rounds[0]);

@@ -92,7 +92,7 @@ fn header(kind: u8, count: usize, out: &mut Writer) {
         0..10 => out.raw(&[kind, digit(count), b'\r', b'\n']),
         10..100 => out.raw(&[kind, digit(count / 10), digit(count % 10), b'\r', b'\n']),
         100..1000 => {
-            out.raw(&[kind, digit(count / 100), digit(count / 10 % 10), digit(count % 10), b'\r', b'\n'])
+            out.raw(&[kind, digit(count / 100), digit(count / 10 % 10), digit(count % 10), b'\r', b'\n']);
         }
         _ => {
             out.u8(kind);

@@ -82,12 +82,44 @@ pub(super) struct Activity {
 /// The latest slow commands.
 #[derive(Debug)]
 pub(super) struct SlowLog {
-    /// The entries as SLOWLOG GET returns them, the newest first.
-    pub(super) entries: VecDeque<Reply>,
+    /// The newest is first.
+    pub(super) entries: VecDeque<SlowEntry>,
     pub(super) entries_max: usize,
     /// Commands that take at least this many microseconds are logged. If it is negative, nothing is logged.
     pub(super) slower_than_us: i64,
     next_id: i64,
+}
+
+/// A slow command. It is formatted only when asked for, because under overload every command is slow.
+#[derive(Debug)]
+pub(super) struct SlowEntry {
+    id: i64,
+    wall: WallMs,
+    took_us: u64,
+    shown: Shown,
+    peer: SocketAddr,
+    client: String,
+}
+
+impl SlowEntry {
+    /// The entry as SLOWLOG GET returns it.
+    pub(super) fn to_reply(&self) -> Reply {
+        let ((name, words), ref key) = self.shown;
+        let mut shown: Vec<Bytes> = name.split('|').map(|word| word.to_uppercase().into()).collect();
+        shown.extend(key.clone());
+        if words > shown.len() {
+            shown.push(more(words - shown.len()).into());
+        }
+        let number = |number: u64| Reply::Integer(number.try_into().unwrap_or(i64::MAX));
+        Reply::Array(vec![
+            Reply::Integer(self.id),
+            number(self.wall.0 / 1000),
+            number(self.took_us),
+            Reply::bulks(shown),
+            Reply::bulk(self.peer.to_string()),
+            Reply::bulk(self.client.clone()),
+        ])
+    }
 }
 
 impl Default for SlowLog {
@@ -166,21 +198,9 @@ impl Activity {
         if !u64::try_from(slow.slower_than_us).is_ok_and(|least| took_us >= least) {
             return;
         }
-        let ((name, words), key) = describe();
-        let mut shown: Vec<Bytes> = name.split('|').map(|word| word.to_uppercase().into()).collect();
-        shown.extend(key.map(|key| clip(&key).into()));
-        if words > shown.len() {
-            shown.push(more(words - shown.len()).into());
-        }
-        let number = |number: u64| Reply::Integer(number.try_into().unwrap_or(i64::MAX));
-        slow.entries.push_front(Reply::Array(vec![
-            Reply::Integer(slow.next_id),
-            number(wall.0 / 1000),
-            number(took_us),
-            Reply::bulks(shown),
-            Reply::bulk(peer.to_string()),
-            Reply::bulk(client.to_owned()),
-        ]));
+        let ((id, client), (command, key)) = ((slow.next_id, client.to_owned()), describe());
+        let key = key.map(|key| clip(&key).into());
+        slow.entries.push_front(SlowEntry { id, wall, took_us, shown: (command, key), peer, client });
         slow.next_id += 1;
         slow.entries.truncate(slow.entries_max);
     }

@@ -165,13 +165,12 @@ impl Envelope<'_> {
     /// Like [`value_bytes`](Self::value_bytes), but for the head of a string in pages it is the length of the string.
     #[must_use]
     pub fn listed_bytes(stamp: Stamp, stored_bytes: u32) -> u32 {
-        match Self::measure_in(stamp) {
-            None => Self::value_bytes(stamp, stored_bytes),
-            Some(count @ ..Self::ROUNDED) => (((count - Self::MEASURED) as u32) << 8) | (stored_bytes & 0xff),
-            Some(count) => {
-                (VALUE_BYTES_MAX + (count - Self::ROUNDED + 1) as usize * Self::ROUNDED_BYTES) as u32
-            }
-        }
+        let length = match Self::measure_in(stamp) {
+            None => return Self::value_bytes(stamp, stored_bytes),
+            Some(count @ ..Self::ROUNDED) => ((count - Self::MEASURED) << 8) | u64::from(stored_bytes & 0xff),
+            Some(count) => VALUE_BYTES_MAX as u64 + (count - Self::ROUNDED + 1) * Self::ROUNDED_BYTES as u64,
+        };
+        u32::try_from(length).unwrap_or(u32::MAX)
     }
 
     /// Whether a key with this timestamp holds a string in pages whose exact length is listed.
@@ -185,8 +184,9 @@ impl Envelope<'_> {
     /// padding gives the register's length the lowest byte of the string's.
     #[must_use]
     pub fn measure(length: usize, stored_bytes: usize) -> (u64, u8) {
+        let [padding, ..] = length.wrapping_sub(stored_bytes).to_le_bytes();
         match length.checked_sub(VALUE_BYTES_MAX + 1) {
-            None => (Self::MEASURED + (length >> 8) as u64, length.wrapping_sub(stored_bytes) as u8),
+            None => (Self::MEASURED + (length >> 8) as u64, padding),
             Some(excess) => (Self::ROUNDED + (excess / Self::ROUNDED_BYTES) as u64, 0),
         }
     }

@@ -4,7 +4,7 @@ use super::memory::Memory;
 use super::words::{is, quote};
 use crate::limits::{REDIS_REQUEST_BYTES_MAX, REDIS_SLOWLOG_ENTRIES_MAX};
 use crate::redis::run::DATABASES;
-use crate::redis::session::activity::Metrics;
+use crate::redis::session::activity::{Metrics, SlowEntry};
 use crate::redis::session::state::Context;
 use bytes::Bytes;
 use gtstore_protocol::ring::Durability;
@@ -113,5 +113,5 @@ pub(super) fn slowlog(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result
             }
         },
     };
-    Ok(Reply::Array(entries.iter().take(count).cloned().collect()))
+    Ok(Reply::Array(entries.iter().take(count).map(SlowEntry::to_reply).collect()))
 }
