@@ -32,7 +32,7 @@ export REDIS_URL RUNS PAYLOAD_BYTES=1024
 start_store() {
   local node leader
   if [ "$1" = Redis ]; then
-    start_redis
+    start_redis redis-server
     port=$primary
     return
   fi

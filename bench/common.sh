@@ -196,14 +196,14 @@ start_node() {
   watch_last "$dir/$1.log"
 }
 
-# start_redis [PROGRAM]: starts a Redis with two replicas and `appendonly yes`, and sets `primary` to its port.
+# start_redis PROGRAM: starts a Redis with two replicas and `appendonly yes`, and sets `primary` to its port.
 start_redis() {
   local name port
   primary=''
   for name in redis-{1,2,3}; do
     port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
     mkdir "$dir/$name"
-    "${1:-redis-server}" --bind 127.0.0.1 --port "$port" --dir "$dir/$name" --save '' --appendonly yes \
+    "$1" --bind 127.0.0.1 --port "$port" --dir "$dir/$name" --save '' --appendonly yes \
       --repl-diskless-sync-delay 0 ${primary:+--replicaof 127.0.0.1 "$primary"} >"$dir/$name.log" 2>&1 &
     watch_last "$dir/$name.log"
     primary=${primary:-$port}

@@ -38,7 +38,7 @@ unset PYTHONDONTWRITEBYTECODE
 start_store() {
   local leading node
   if [ "$1" = Redis ]; then
-    start_redis
+    start_redis redis-server
     port=$primary
     return
   fi

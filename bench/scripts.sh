@@ -36,7 +36,7 @@ if $abuse; then
   exit
 fi
 if $to_leader; then ports=("$leader"); fi
-start_redis
+start_redis redis-server
 theirs=("${started[@]:4}")
 
 # run PORT...: spreads the connections and requests over these.

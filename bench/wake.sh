@@ -19,7 +19,7 @@ await_nodes 3
 ours=${started[*]}
 ports=$(sed -n 's/.*Redis protocol at .*://p' "$dir"/node-?.out)
 
-start_redis
+start_redis redis-server
 
 # measure NAME PORTS PIDS
 measure() {
