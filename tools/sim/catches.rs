@@ -134,7 +134,7 @@ pub const CATCHES: &[Catch] = &[
     bug(WalkOnlyForDead, Redis, 0, ""),
     bug(ShortReceipt, Redis, 4, ""),
     bug(OverlapRuns, Redis, 2, ""),
-    bug(SkipReadCheck, Redis, 0, "and then not the earlier link"),
+    bug(SkipReadCheck, Redis, 2, "and then not the earlier link"),
     bug(WriteWhileSealed, Flushes, 5, "for Keys"),
     bug(ConfirmSealEarly, Flushes, 3, "for Keys"),
     bug(FailFlushEarly, Flushes, 1, "for Keys"),
