@@ -1,6 +1,6 @@
 //! The frames that this node holds, until a majority has merged them or they can never be chosen.
 //!
-//! They are kept in memory. [`frame_log`](super::frame_log) has the way in which they are logged.
+//! They are kept in memory. [`frame_log`] has the way in which they are logged.
 
 use super::Replica;
 use super::frame_log::{self, FRAME_SHELF, Logged};
