@@ -52,7 +52,8 @@ pub const SECTORS_MAX: usize = 16384;
 /// Sectors of a cluster unless its creator says otherwise.
 pub const SECTORS_DEFAULT: u16 = 1024;
 /// Most groups with one number of copies whose leaders the table records. It covers the default number of sectors,
-/// before and after their moves. More groups keep the plain order of leaders, which evens out over so many.
+/// before and after their moves. Above this limit no leaders are recorded, and each group keeps its default leader.
+/// With more than 2,048 groups, the default leaders are spread about evenly.
 pub const DEALT_GROUPS_MAX: usize = 2048;
 /// Most members that the cluster's table lists. Members that have left are dropped from it to make room for new ones.
 pub const MEMBERS_MAX: usize = 4096;

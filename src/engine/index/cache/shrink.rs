@@ -99,9 +99,9 @@ impl Cache {
         self.bytes_max = self.bytes_max.min(step).max(self.wanted_bytes);
     }
 
-    /// Whether the cache should be compacted. Removed values must take so many bytes that a full chunk is worth
-    /// copying. A chunk number must also be free for the copies, because a value that is not on disk yet must not be
-    /// dropped.
+    /// Whether the cache should be compacted. Removed values must take more than one of `dead_parts` equal parts of
+    /// its bytes, plus two chunks. A chunk number must also be free for the copies, because a value that is not on
+    /// disk yet must not be dropped.
     fn is_sparse(&self) -> bool {
         self.bytes - self.live_bytes > self.bytes / self.dead_parts + 2 * self.chunk_bytes
             && (self.chunks.len() < CHUNKS_MAX || !self.vacant.is_empty())
