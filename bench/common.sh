@@ -201,7 +201,7 @@ start_redis() {
   local name port
   primary=''
   for name in redis-{1,2,3}; do
-    port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+    port=$(python3 bench/ports.py)
     mkdir "$dir/$name"
     "$1" --bind 127.0.0.1 --port "$port" --dir "$dir/$name" --save '' --appendonly yes \
       --repl-diskless-sync-delay 0 ${primary:+--replicaof 127.0.0.1 "$primary"} >"$dir/$name.log" 2>&1 &

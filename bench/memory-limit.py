@@ -14,7 +14,6 @@ tools/package/image.sh makes one of the programs.
 import argparse
 import contextlib
 import os
-import socket
 import subprocess
 import sys
 import tempfile
@@ -24,6 +23,7 @@ import urllib.request
 from collections.abc import Callable
 
 sys.dont_write_bytecode = True
+from ports import reserve_port
 from resp import Redis  # noqa: E402
 
 GREEDY = "local t = {} for i = 1, 1e6 do t[i] = string.rep('x', 65536) .. i end"
@@ -71,8 +71,7 @@ CROWDS: dict[str, Callable[[int], str]] = {
 
 
 def free_address() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
+    return f"127.0.0.1:{reserve_port()}"
 
 
 def comes_true(condition: Callable[[], object], seconds: float = 120, pause: float = 0.2) -> bool:

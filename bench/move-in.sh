@@ -17,7 +17,7 @@ parse_options --server='a program' --keys --rate --seconds -- "$@"
 
 # start_server NAME: starts it in the directory of that name, and sets `at` to its address.
 start_server() {
-  at=127.0.0.1:$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+  at=127.0.0.1:$(python3 bench/ports.py)
   "$server" --bind 127.0.0.1 --port "${at#*:}" --dir "$dir/$1" --save '' --repl-diskless-sync-delay 0 \
     --sanitize-dump-payload yes >"$dir/$1.log" 2>&1 &
   watch_last "$dir/$1.log"

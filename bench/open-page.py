@@ -3,7 +3,6 @@
 import argparse
 import json
 import os
-import socket
 import subprocess
 import time
 from collections.abc import Iterator
@@ -13,6 +12,8 @@ from itertools import cycle
 from pathlib import Path
 from statistics import median
 from typing import Any
+
+from ports import reserve_port
 
 TABS = ["", "metrics", "cluster/nodes", "data/keyspaces", "activity/events", "cluster/ring", "cluster/network"]
 # Resolves when the verdict and the nodes are drawn: the milliseconds, requests and bytes until then.
@@ -55,8 +56,7 @@ class Browser:
 
 @contextmanager
 def new_browser() -> Iterator[Browser]:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = reserve_port()
     with subprocess.Popen(["chromedriver", f"--port={port}"], stdout=subprocess.PIPE, text=True) as driver:
         try:
             next(line for line in driver.stdout or [] if "successfully" in line)

@@ -15,9 +15,8 @@ parse_options --rounds --puts -- "$@"
 
 start_manager manager --rep 3
 for node in 1 2 3; do start_node "$node"; done
-read -ra urls < <(python3 -c 'import socket
-servers = [socket.create_server(("127.0.0.1", 0)) for _ in range(6)]
-print(*(f"http://127.0.0.1:{server.getsockname()[1]}" for server in servers))')
+urls=()
+for _ in {1..6}; do urls+=("http://127.0.0.1:$(python3 bench/ports.py)"); done
 for at in 0 1 2; do
   etcd --name "m$at" --data-dir "$dir/etcd-$at" --initial-cluster "m0=${urls[3]},m1=${urls[4]},m2=${urls[5]}" \
     --listen-client-urls "${urls[at]}" --advertise-client-urls "${urls[at]}" \

@@ -256,12 +256,17 @@ pub fn local(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
 }
 
-/// Finds currently free ports, for servers that cannot pick their own.
+/// Finds free ports, for servers that cannot pick their own. A connection in TIME_WAIT stays on each, so that for a
+/// minute the system gives it to no other socket.
 pub fn free_ports(count: usize) -> Result<Vec<u16>, String> {
-    let held: Result<Vec<_>, _> = (0..count).map(|_| TcpListener::bind(local(0))).collect();
-    let held = held.map_err(|error| format!("no free port: {error}"))?;
-    let ports: Result<Vec<_>, _> = held.iter().map(|socket| Ok(socket.local_addr()?.port())).collect();
-    ports.map_err(|error: std::io::Error| error.to_string())
+    let reserve = |_| -> std::io::Result<u16> {
+        let listener = TcpListener::bind(local(0))?;
+        let _client = TcpStream::connect(listener.local_addr()?)?;
+        // The side that closes first is the one that waits.
+        drop(listener.accept()?);
+        Ok(listener.local_addr()?.port())
+    };
+    (0..count).map(reserve).collect::<Result<_, _>>().map_err(|error| format!("no free port: {error}"))
 }
 
 /// Sends a request and returns the start of the reply.

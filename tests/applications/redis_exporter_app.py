@@ -8,7 +8,9 @@ from common import PATIENCE, URL, equal, until
 from redis import Redis
 
 Redis.from_url(URL).rpush("exporter:queue", "a", "b", "c")
-with socket.create_server(("127.0.0.1", 0)) as free:
+# A connection in TIME_WAIT keeps the system from giving the port to another socket before the exporter listens.
+with socket.create_server(("127.0.0.1", 0)) as free, socket.create_connection(free.getsockname()):
+    free.accept()[0].close()
     address = f"127.0.0.1:{free.getsockname()[1]}"
 
 
