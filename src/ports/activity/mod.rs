@@ -1,4 +1,9 @@
-//! What a node remembers of its clients' activity, in memory and bounded (`docs/design/console/activity.md`).
+//! What a node remembers of its clients' activity, in memory and bounded. It keeps no value and writes no file, so
+//! an erasure only has to drop the names of keys here. A restart clears everything.
+//!
+//! Hot keys, large keys and followed requests are recorded only while somebody polls for them. At other times a request
+//! costs one comparison with the slow log's threshold. A duration runs from the turn of the event loop that has read
+//! the request to the turn that answers it, so it leaves out the wait in the socket.
 //!
 //! ```text
 //! samplers of the node and the Redis port --Note--> Recorder --Told--> any gateway, or the command line

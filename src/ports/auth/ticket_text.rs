@@ -1,6 +1,8 @@
-//! A ticket's text, and the login that is encrypted with it (`docs/design/console/access.md`).
+//! A ticket's text, and the login that is encrypted with it.
 //!
 //! Only the browser keeps the text, and only servers keep the encrypted login. Neither reveals the password alone.
+//!
+//! A ticket is not signed, because a key that all servers share would let any node make an administrator's ticket.
 
 use super::login::login_in_header;
 use bytes::Bytes;

@@ -1,4 +1,6 @@
 //! `/v1/activity/`: each route puts one question to all servers, and merges their answers.
+//!
+//! A response lists as `silent` the servers that are down or have not answered in time.
 
 use super::ask::ask_all;
 use super::driver::{ask_contact, run};

@@ -1,5 +1,6 @@
 //! The details of a key that a listing lacks: its type, its expiry, and the size of a collection. Each key costs a
-//! read.
+//! read. The size of a collection is the estimate of `MEMORY USAGE`, since its exact size would take a walk of the
+//! shard.
 
 use super::ask::{ask_all, ask_table};
 use super::keys::{entry, other_answer, respond};

@@ -1,6 +1,9 @@
 //! `/v1/cluster/plan`, `apply` and `cancel`: changes of the membership.
 //!
 //! The manager stages, plans and applies. This module adds the safeguards of [`eviction`], as the command line does.
+//!
+//! Applying needs the plan's epoch, because somebody else may have staged more since the caller saw the plan. It also
+//! needs the number of sectors that are lost, because consent to one loss does not cover a larger one.
 
 use super::ask::{ask_each, ask_members, ask_status, ask_table_of};
 use super::keys::respond;

@@ -72,7 +72,8 @@ pub enum Tone {
     Bad,
 }
 
-/// Something that has happened in the cluster. It never names a key. Text fields that do not apply are empty.
+/// Something that has happened in the cluster. It never names a key, because every user may read events
+/// and erasures do not reach them. Text fields that do not apply are empty.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Event {
     pub kind: String,

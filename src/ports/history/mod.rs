@@ -1,9 +1,24 @@
-//! The cluster's history: a day of series, and the last events. `docs/design/console/history.md` has the rules.
+//! The cluster's history: a day of series, and the last events. Every server keeps a copy, whether or not a web
+//! console is open.
 //!
 //! ```text
 //! node --own rows, users' requests--> acting manager --sums, events--> every node and standby
 //! ```
 //! Every server has a [`Recorder`], which never affects what the server does. The gateway only reads its [`Store`].
+//!
+//! Every 5 seconds a node makes a *row* of its figures, and every minute the mean of those rows. The acting manager
+//! adds the nodes' rows up to the cluster's row.
+//!
+//! - Rows travel only on the links to and between managers. So no node asks another, and no new right is needed.
+//! - Of two rows for one step, the one that covers more readings wins. So a node's death cannot lower the past, and a
+//!   late row corrects a sum.
+//! - Each new link sends all that its server has, newest first. That fills the gap after a manager's outage, gives a
+//!   new node the past, and replaces a damaged file.
+//! - Times are those of the acting manager. A node with a wrong clock would otherwise fall out of the sums.
+//!
+//! While no manager acts, a node records only itself. The sums follow later, except the sizes of keyspaces. A node that
+//! is killed loses its last step, and a change in a manager's last two seconds may get no event. Any member can send an
+//! event, so the audit trail is the record to rely on.
 //!
 //! | file | owns |
 //! |---|---|

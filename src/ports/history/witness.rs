@@ -2,6 +2,9 @@
 //!
 //! The acting manager records events for the whole cluster. A node records only its own start, the losses of writes
 //! after which it has continued to lead a shard, and what it sees while it has no manager.
+//!
+//! The server that allows a user's request tells the acting manager, which puts the user's name on the matching change
+//! of the table. So a change that fails makes no event.
 
 use super::changes::{self, Deed};
 use super::entry::{Body, Entry, Event, Intent, Tone};

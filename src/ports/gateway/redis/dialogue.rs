@@ -5,6 +5,7 @@
 //!    ^---------------a watched key has changed-----------------'
 //! ```
 //! A request without conditions begins at MULTI, and one that is not atomic sends only its commands.
+//! Conditions use WATCH and not a script, because scripts need a role and can be turned off.
 
 use super::json::{Replies, Token};
 use super::plan::Pipeline;

@@ -1,4 +1,6 @@
 //! A subscription that HTTP polls. It keeps a sample of the messages and counts the rest, so it slows no publisher.
+//!
+//! It is polled and not streamed, because a browser opens at most six connections to one server.
 
 use super::dialogue::{Step, refusal};
 use super::json::{Replies, Token, bulk};

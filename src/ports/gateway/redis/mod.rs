@@ -1,4 +1,7 @@
-//! `POST /v1/redis`: Redis commands over HTTP (`docs/design/console/values.md`).
+//! `POST /v1/redis`: Redis commands over HTTP. `openapi.json` has the formats.
+//!
+//! Each request gets a session of a node's Redis port, so commands behave as they do there. `--redis off` closes only
+//! that port's listener, and leaves this route open.
 //!
 //! ```text
 //! request -> plan -> rights --on a node------------------> a visit -> a session of the Redis port

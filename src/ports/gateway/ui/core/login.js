@@ -1,5 +1,5 @@
 // The page's login: a ticket of the cluster, stored for this origin alone. A cookie would also go to the other ports of
-// the host. The password or token is never stored.
+// the host, and a link from another site could make the browser send it. The password or token is never stored.
 
 import { withStorage } from "./storage.js";
 

@@ -1,4 +1,6 @@
 // One pass over the keys of a prefix, into a tree. It pauses after a first look, and goes on when it is asked to.
+//
+// The server lists keys in the order of their hashes, so a partial scan is a fair sample of the keyspace.
 
 import { refusalOf } from "../core/api.js";
 import { batches, describe, insist, listPage, PAGE_KEYS } from "./listing.js";
