@@ -224,8 +224,8 @@ grow_and_shrink() {
 }
 
 upgrade() {
-  recipe Upgrade 2
   recipe Upgrade
+  recipe Upgrade 2
   recipe Upgrade 3
 }
 
