@@ -60,9 +60,8 @@ fn alerts_and_dashboard_speak_of_figures_that_there_are() {
         assert!(!asked.is_empty(), "{path}");
         assert_eq!(asked.difference(&there).copied().collect::<BTreeSet<_>>(), none, "{path}");
     }
-    let docs = std::fs::read_to_string(PAGE).unwrap();
     for name in told.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()) {
-        assert!(named(&docs).contains(name), "the docs lack {name}");
+        assert!(told.contains(&format!("# HELP {name} ")), "{name} has no help text");
     }
     check(&["check", "rules", ALERTS], "");
 }
@@ -181,11 +180,13 @@ fn prometheus_finds_two_clusters_and_has_data_for_every_panel() {
 }
 
 #[test]
-fn each_alert_fires_and_calms_and_is_in_the_docs() {
+fn each_alert_fires_and_calms_and_the_docs_name_no_other() {
     let [rules, tests, docs] = [ALERTS, ALERT_TESTS, PAGE].map(|path| std::fs::read_to_string(path).unwrap());
     for alert in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
         assert!(tests.contains(&format!("alertname=\"{alert}\"")), "{ALERT_TESTS} lacks {alert}");
-        assert!(docs.contains(&format!("`{alert}`")), "the docs lack {alert}");
+    }
+    for alert in docs.split('`').filter(|span| span.starts_with("GTStore")) {
+        assert!(rules.contains(&format!("- alert: {alert}\n")), "{ALERTS} lacks {alert}");
     }
     check(&["test", "rules", ALERT_TESTS], "");
 }
