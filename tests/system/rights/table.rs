@@ -1,7 +1,8 @@
 //! Every message, route and command, asked without its rights, with them, and after they have ended.
 //!
 //! What each needs is found by asking: a refusal names a missing right, which is granted, until the request is
-//! answered. The result must be the table in `docs/reference/rights.md`. `GTSTORE_BLESS=1` writes it.
+//! answered. The result must be the table in `needs.md`, to which `docs/reference/rights.md` links.
+//! `GTSTORE_BLESS=1` writes it.
 
 use super::probes::{self, Probe, Request};
 use super::{Closed, bearer};
@@ -14,7 +15,7 @@ use gtstore_access::admin::Change;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 use std::collections::BTreeMap;
 
-const PAGE: &str = "docs/reference/rights.md";
+const PAGE: &str = "tests/system/rights/needs.md";
 /// The generated part of the page follows this line.
 const MARK: &str = "<!-- The rest is written by the test rights::table. -->\n";
 
