@@ -96,7 +96,9 @@ fn files_in(roots: &[&str]) -> Vec<PathBuf> {
 }
 
 fn pages() -> Vec<Page> {
-    let files = files_in(&["README.md", "CHANGELOG.md", "docs", "bench", "tools"]).into_iter();
+    let beside_code = ["src/cli/sharded", "src/ports/gateway/compat"];
+    let roots = [&["README.md", "CHANGELOG.md", "docs", "bench", "tools"][..], &beside_code].concat();
+    let files = files_in(&roots).into_iter();
     files.filter(|path| path.extension().is_some_and(|extension| extension == "md")).map(Page::read).collect()
 }
 

@@ -159,5 +159,5 @@ fn the_sessions_about_keyspaces_run() {
 fn the_sessions_of_other_protocols_run() {
     replay("docs/http.md");
     replay("docs/redis.md");
-    replay("docs/reference/compatibility.md");
+    replay("src/cli/sharded/README.md");
 }

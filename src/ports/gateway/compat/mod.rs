@@ -1,4 +1,4 @@
-//! The routes of two earlier key-value stores, for their clients. See `docs/reference/compatibility.md`.
+//! The routes of two earlier key-value stores, for their clients. `README.md` describes them.
 //!
 //! | file | owns |
 //! |---|---|
