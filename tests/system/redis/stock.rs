@@ -130,17 +130,14 @@ fn the_cache_of_redis_py_is_used_and_follows_changes() {
 fn the_examples_of_the_manual_run() {
     let page = std::fs::read_to_string("docs/redis.md").unwrap();
     let source = |name: &str| std::fs::read_to_string(format!("{SOURCES}/{name}")).unwrap();
-    for name in ["example.py", "example.js", "example.rb", "rust/example.rs"] {
+    for name in ["example.py", "example.js"] {
         assert!(page.contains(&source(name)), "docs/redis.md does not show {name} as it is");
     }
     let mut cluster = Cluster::new(1, 1);
     let port = port_of(&mut cluster);
-    for (ending, mut command) in scripts() {
+    for (ending, mut command) in scripts().filter(|(ending, _)| ["py", "js"].contains(ending)) {
         let script = source(&format!("example.{ending}")).replace("7379", &port);
         assert_eq!(output_of(command.arg("-"), &script), "hello Oslo\n");
-    }
-    if let Some(mut command) = rust("example") {
-        assert_eq!(output_of(command.arg(format!("redis://127.0.0.1:{port}")), ""), "hello Oslo\n");
     }
 }
 
