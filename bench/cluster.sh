@@ -4,7 +4,7 @@
 #
 #   bench/cluster.sh [--rounds 3] [--charts DIR] [--help]
 #
-# bench/README.md shows the charts that are in bench/cluster.
+# `--charts bench/cluster` replaces the charts that are kept in the repository.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 program=${GTSTORE_BIN-}/bench-cluster

@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
-# Runs every benchmark that the docs name for a moment, to see that it still works. Its figures mean nothing.
+# Runs the benchmarks for a moment each, to see that they still work. The figures of such a run mean nothing.
 #
 #   bench/smoke.sh [WORD]      all of them, or those whose command has this word
 #
 # It uses the programs of `cargo test`, and builds the benches in that profile. Needs python3. What needs Redis, etcd,
-# memcached, chromium, valgrind or Docker is left out where that is not installed.
+# valgrind or Docker is left out where that is not installed. bench/overload.sh and bench/memory-limit.py have no short
+# form, and are not run.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export GTSTORE_BIN=${CARGO_TARGET_DIR:-target}/debug GTSTORE_BENCH_SMOKE=1
-built=$(cargo test --locked --color never --no-run --bench peers --bench http --bench planner --bench anti_entropy 2>&1) ||
+built=$(cargo test --locked --color never --no-run --bench peers --bench planner --bench node 2>&1) ||
   { echo "$built" >&2; exit 1; }
 # In memory a busy disk fails no request.
 if [ -z "${TMPDIR-}" ] && grep ' /dev/shm ' /proc/mounts | grep -qv noexec &&
@@ -19,63 +20,33 @@ fi
 . bench/common.sh
 case ${1-} in -*) usage ;; esac
 
-# The HTTP bench measures a running node.
-start_manager manager --rep 1
-start_node node
-await_nodes 1
-node="--node $(address "$dir/node.out") --pid ${started[1]}"
-node+=" --http $(sed -n 's|.*HTTP at http://\(.*\)/$|\1|p' "$dir/node.out")"
-
 # The longest come first. `--bench NAME` stands for `cargo bench --bench NAME --`. A test compares them with the docs.
-brief="--rounds 1 --seconds 0.1 --keys 400 --conns 6 --pipelines 2"
+brief="--rounds 1 --seconds 0.1 --keys 400 --conns 6"
 benchmarks=(
-  "--bench peers $brief --out $dir/stores.md"
-  "--bench peers $brief --out $dir/strong.md --strong --work put,txn2,counter"
-  "--bench peers $brief --out $dir/releases.md --against $bin --work context --transfer-kib 1"
-  "bench/queues.sh --modes calm --jobs 16 --rounds 1 --libraries celery,rq,bullmq --sectors 64"
+  "--bench peers $brief --out $dir/stores.md --headline"
+  "--bench peers $brief --out $dir/strong.md --pipelines 2 --strong --work put,txn2,counter"
+  "--bench peers $brief --out $dir/releases.md --pipelines 2 --against $bin --work context --only up"
+  "bench/queues.sh --modes calm --jobs 16 --rounds 1 --libraries celery,rq --sectors 64"
   "bench/queues.sh --modes faults --jobs 80 --libraries sidekiq --sectors 64"
   "bench/failover.sh --jobs 40 --rate 20 --libraries sidekiq --faults kill,cut --sectors 64"
   "bench/backlog.sh --jobs 50 --sectors 16"
-  "bench/plain-clients.sh --nodes 4 --requests 1920 --jobs 10 --rounds 1"
-  "bench/managers.sh --minutes 0.05 --every 3 --rate 20"
-  "bench/tenfold.sh --keys 500"
   "bench/instructions.sh --ops 100 --keys 100 --pipeline 1 --nodes 1"
-  "bench/grow-under-load.sh --keys 3000 --rate 100 --seconds 0.3 --throttle 1MiB --sectors 64"
-  "bench/short-lived.sh --away --seconds 10 --rate 200 --every 5"
   "bench/short-lived.sh --redis --nodes 3 --seconds 1 --rate 200"
   "bench/security.sh --rounds 1 --seconds 0.3 --rate 200 --logins 5 --handshakes 20"
   "bench/upgrade.sh --old $bin --modes open --managers 1 --steps-back 0 --keys 10 --rate 20 --seconds 0"
-  "bench/away-node.sh --seconds 1 --conns 1 --keys 500 --value-bytes 100"
-  "bench/open-page.sh --pages 2 --nodes 3 --rounds 1 --seconds 1 --rate 50"
   "bench/stopped-node.sh --seconds 1 --percent 5 --keys 500"
+  "bench/larger-than-memory.sh 2 1 1"
   "bench/cluster.sh --rounds 1 --keys 1000 --ops 1000 --conns 7 --pipeline 4 --charts $dir"
   "bench/import-export.sh --records 1000 --nodes 1"
-  "bench/move-in.sh --keys 600 --rate 100 --seconds 1"
   "bench/against.sh $bin --rounds 1 --keys 1000 --rate 500 --seconds 0.3"
   "bench/redis.sh --rounds 1 --keys 300 --requests 480 --pipelines 2 --tests set,get,job"
-  "bench/eviction.sh --keys 200"
   "bench/memory.sh --keys 200 --seconds 0"
-  "bench/scripts.sh --rounds 1 --keys 100 --requests 480 --pipelines 2"
-  "bench/scripts.sh --abuse --seconds 0"
-  "bench/collections.sh --elements 1000 --changes 10 --rounds 1 --seconds 0"
-  "bench/more-nodes.sh --nodes 4 --requests 960 --rounds 1 --keyspaces 2 --seconds 0.1"
-  "bench/routing.sh --nodes 4 --rounds 1 --seconds 0.3 --keys 1000"
-  "bench/anti-entropy-cost.sh --rounds 1 --seconds 0.3 --keys 1000"
-  "bench/erase.sh --seconds 0.3 --rate 200 --keys 500"
   "bench/backup.sh --keys 500 --rate 200 --rounds 1 --seconds 0.3 --sectors 64"
-  "bench/mirror.sh --round-trip 10 --cut 0.2 --seconds 1 --rate 100 --keys 100"
-  "bench/mirror.sh --round-trip 10 --seconds 1 --fields 2000"
-  "bench/watch.sh --rounds 1 --puts 10"
   "bench/prefix.sh --keys 500 --rounds 1"
-  "bench/wake.sh --pushes 9 --idle 6 --seconds 0.1"
-  "bench/crowds.sh --seconds 0.3 --connects 20 --readers 5"
   "--bench planner --runs 1 --sectors 64"
-  "--bench anti_entropy --keys 2000"
-  "--bench http"
-  "--bench http --inputs 2000"
-  "--bench http --reads 200 $node"
+  "--bench node --keys 200 --ops 256"
   "$bin/gtstore-sim --scale 10"
-  # Last and alone: chromium fails its requests when a network interface appears.
+  # Last and alone, since its nine servers need both cores.
   "bench/soak.sh --minutes 0 --round 10 --seed 1"
 )
 
@@ -85,16 +56,11 @@ run() {
   read -ra words <<<"$1"
   case ${words[0]} in
     --bench) words=("$(sed -n "s|.*(\(.*/deps/${words[1]}-[0-9a-f]*\))\$|\1|p" <<<"$built")" "${words[@]:2}") ;;
-    bench/more-nodes.sh) needs=(redis-server redis-benchmark) ;;
-    bench/eviction.sh | bench/move-in.sh) needs=(redis-server) ;;
-    bench/redis.sh | bench/wake.sh) needs=(redis-server redis-cli) ;;
-    bench/queues.sh | bench/scripts.sh) needs=(redis-server redis-benchmark sidekiq target/applications/bin/celery) ;;
+    bench/redis.sh) needs=(redis-server redis-cli) ;;
+    bench/queues.sh) needs=(redis-server sidekiq target/applications/bin/celery) ;;
     bench/backlog.sh) needs=(redis-server curl php target/applications/bin/celery) ;;
-    bench/plain-clients.sh) needs=(redis-benchmark target/applications/bin/celery) ;;
     bench/failover.sh) needs=(redis-cli curl sidekiq target/applications/bin/celery) ;;
-    bench/watch.sh) needs=(etcd) ;;
     bench/instructions.sh) needs=(valgrind) ;;
-    bench/open-page.sh) needs=(chromium chromedriver) ;;
     bench/soak.sh)
       docker info >/dev/null 2>&1 || { .ci/left-out "${words[0]}" "no Docker engine answers"; return; }
       # It gives each step three minutes, and then says which one is stuck.

@@ -1,4 +1,4 @@
-/* Times the turns of a server's loop, for tenfold.sh, which preloads it.
+/* Times the turns of a server's loop, for prefix.sh, which preloads it.
  *
  * A turn is what the main thread does between two calls of epoll_wait. For each of a millisecond or more, a line is
  * appended to the file named by TURNS_FILE. It has three times in microseconds: CPU time, wall time less the wait for a

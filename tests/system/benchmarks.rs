@@ -1,9 +1,10 @@
-//! The benchmarks cannot rot: `bench/smoke.sh` runs all that the docs name, and one whose server fails says why.
+//! The benchmarks cannot rot: `bench/run` lists them all, `bench/smoke.sh` runs those that it or the docs name, and one
+//! whose server fails says why.
 
 use crate::common::{STORAGE, installed, wait_until};
 use std::collections::BTreeSet;
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -36,10 +37,43 @@ fn continuous_integration_runs_every_benchmark_that_the_docs_name() {
     let lines: Vec<&str> = list.lines().filter(|line| !line.trim_start().starts_with('#')).collect();
     let mut run = benchmarks_in(&lines.join("\n"));
     assert!(read(Path::new(".ci/run")).lines().any(|line| line == "bench/smoke.sh"));
-    run.insert("bench/smoke.sh".to_owned());
-    let named = benchmarks_in(&docs);
+    // The second takes both cores, and so would starve the others.
+    run.extend(["bench/smoke.sh", "bench/overload.sh"].map(str::to_owned));
+    let named = benchmarks_in(&(docs + &read(Path::new("bench/run"))));
     assert!(named.contains("--bench peers") && named.contains("bench/cluster.sh"), "{named:?}");
     assert_eq!(named.difference(&run).collect::<Vec<_>>(), [""; 0], "add these to bench/smoke.sh");
+}
+
+/// The exit code and all output of `bench/run`.
+fn entry_point(args: &[&str]) -> (Option<i32>, String) {
+    let built = Path::new(STORAGE).parent().unwrap();
+    let output = Command::new("bench/run").args(args).env("GTSTORE_BIN", built).output().unwrap();
+    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+#[test]
+fn the_entry_point_lists_every_benchmark() {
+    let is_program = |path: &PathBuf| path.is_file() && path.metadata().unwrap().mode() & 0o100 != 0;
+    let scripts = fs::read_dir("bench").unwrap().map(|entry| entry.unwrap().path()).filter(is_program);
+    let scripts = scripts.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned());
+    let manifest = fs::read_to_string("Cargo.toml").unwrap();
+    let targets = manifest.split("[[bench]]\nname = \"").skip(1);
+    let targets = targets.map(|rest| rest.split_once('"').unwrap().0.to_owned());
+    let names: Vec<String> = scripts.chain(targets).filter(|name| name != "run").collect();
+    assert!(["redis", "peers"].iter().all(|known| names.iter().any(|name| name == known)), "{names:?}");
+
+    let (code, list) = entry_point(&[]);
+    assert_eq!(code, Some(0), "{list}");
+    let missing: Vec<_> = names.iter().filter(|name| !list.contains(&format!("\n  {name} "))).collect();
+    assert!(missing.is_empty(), "add these to bench/run: {missing:?}");
+}
+
+#[test]
+fn the_entry_point_passes_options_on_and_refuses_an_unknown_name() {
+    let (code, said) = entry_point(&["redis", "--rounds", "many"]);
+    assert_eq!((code, said.as_str()), (Some(2), "--rounds takes a number\n"));
+    let (code, said) = entry_point(&["reddis"]);
+    assert!(code == Some(2) && said.contains("no benchmark is called 'reddis'"), "{code:?}: {said}");
 }
 
 #[test]

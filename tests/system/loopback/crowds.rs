@@ -1,4 +1,4 @@
-//! Many connections at once, and many clients that do not read. `bench/crowds.sh` measures what others feel of them.
+//! Many connections at once, and many clients that do not read.
 
 use crate::common::client::{Client, terms};
 use crate::common::cluster::{Cluster, status_of};
