@@ -10,7 +10,7 @@
 //! ```
 //! A table is never published before it is durable: a manager that forgot an epoch would make a different table
 //! with the same number. There are at most five epochs a second, so that tables never flood the cluster. See
-//! `docs/design/replication.md`, "Tables and moves". With several managers, [`group`] makes these writes durable.
+//! `docs/design/membership.md`, "Tables and moves". With several managers, [`group`] makes these writes durable.
 
 mod absence;
 pub mod access;

@@ -7,7 +7,7 @@
 //! admitted --it takes writes, and it and every owner that is up report that they hear each other--> gets sectors
 //! gets sectors --one of these has been untrue for JOIN_STALL_MS--> its moves are cancelled, as if admitted
 //! ```
-//! Nothing here is durable: a restarted manager learns it again from the reports. See `docs/design/replication.md`,
+//! Nothing here is durable: a restarted manager learns it again from the reports. See `docs/design/membership.md`,
 //! "Joins".
 
 use super::Manager;

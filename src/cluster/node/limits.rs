@@ -368,9 +368,10 @@ pub(crate) const JOB_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (8 << 20);
 const _: () = assert!(
     FRAME_BYTES_FULL + JOB_BYTES_MAX + REDIS_BATCH_REPLY_BYTES_MAX + (2 << 20) <= STRONG_FRAME_BYTES_MAX
 );
-/// A long step is a Redis command, MULTI or script that exceeds the normal size limits (`docs/design/long-steps.md`).
-/// Its leader holds up to this many copies of its data in memory: in the script, the collection's pages, the Paxos
-/// proposal, the log's buffer, the cache and the reply. So a step may be as large as the free memory divided by this.
+/// A long step is a Redis command, MULTI or script that exceeds the normal size limits (`docs/design/redis.md`,
+/// "Long steps"). Its leader holds up to this many copies of its data in memory: in the script, the collection's pages,
+/// the Paxos proposal, the log's buffer, the cache and the reply. So a step may be as large as the free memory divided
+/// by this.
 pub(crate) const LONG_STEP_COPIES: u64 = 12;
 /// A long step (an oversized Redis command, MULTI or script) takes up to this many times its size on the disk: as a
 /// Paxos proposal, as the collection's pages, and for their headers and tombstones. So a step may be as large as the

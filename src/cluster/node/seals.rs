@@ -1,4 +1,4 @@
-//! A node's part in sealing and deleting a keyspace (`docs/design/replication.md`, "Seals"). A node that has the table
+//! A node's part in sealing and deleting a keyspace (`docs/design/keyspaces.md`, "Seals"). A node that has the table
 //! refuses clients' writes. After a grace it also stops voting and storing for peers that have missed the table.
 
 use super::env::Env;

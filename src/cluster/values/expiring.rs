@@ -1,4 +1,5 @@
-//! The value of a hash in which some field expires (`docs/design/field-expiry.md`). No other hash has this form.
+//! The value of a hash in which some field expires (`docs/design/collections.md`, "Hash fields that expire"). No other
+//! hash has this form.
 //!
 //! ```text
 //! value   | format = 3 | last u64 | the key's own expiry u64 | a flat hash, or a head |      big-endian; 0 for none

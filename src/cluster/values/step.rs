@@ -1,4 +1,4 @@
-//! The limits of one atomic step: a command, a MULTI or a script (`docs/design/long-steps.md`).
+//! The limits of one atomic step: a command, a MULTI or a script (`docs/design/redis.md`, "Long steps").
 //!
 //! Every step first runs as a *short* one, which holds the event loop for a quarter of a second at most. If it needs
 //! more, its leader runs it again as a *long* one, whose limits all follow from one number of bytes.

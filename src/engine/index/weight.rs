@@ -1,4 +1,4 @@
-//! Counts the keys and bytes of one shard toward the size limit of its keyspace (`docs/design/bounds.md`).
+//! Counts the keys and bytes of one shard toward the size limit of its keyspace (`docs/design/keyspaces.md`, "Bounds").
 //!
 //! A key counts with the bytes of its name and its values. Tombstones do not count, nor do the results that a strong
 //! key keeps for retries. An expired value counts until it is removed, or until the [sweep](super::expiry) finds it.

@@ -1,4 +1,4 @@
-//! Caps on what a server records and reports about its activity (`docs/design/console/activity.md`).
+//! Caps on what a server records and reports about its activity (`docs/monitoring.md`, "The web console").
 
 /// Most rows in any list of a reply. With the longest keys they still fit in a frame.
 pub const ROWS_MAX: usize = 256;

@@ -1,7 +1,7 @@
 //! Counting answers over replica slots.
 //!
 //! A quorum counts *slots*, not nodes. A moving slot has an old and a new node, and has answered only when both
-//! have (`docs/design/replication.md`, "Tables and moves"). In a *sloppy* quorum a fallback may answer for an absent
+//! have (`docs/design/membership.md`, "Tables and moves"). In a *sloppy* quorum a fallback may answer for an absent
 //! owner; a *strict* one counts only owners. The tally knows nothing of messages. It gives its verdict once, so
 //! late or duplicate replies change nothing.
 

@@ -1,4 +1,5 @@
-//! `import redis://HOST`: copies a running Redis or Valkey as a replica would (`docs/design/moving-in.md`).
+//! `import redis://HOST`: copies a running Redis or Valkey as a replica would (`docs/design/mirror.md`,
+//! "Moving in from a running Redis").
 //!
 //! ```text
 //!          .-- link --> snapshot --> survey --> values --.

@@ -1,5 +1,6 @@
-//! Carries the messages of Redis' pub/sub from node to node (`docs/design/pubsub.md`). The subscribers are in the Redis
-//! port, and this module knows them only as a filter. It sends nothing until pub/sub is used.
+//! Carries the messages of Redis' pub/sub from node to node (`docs/design/redis-connections.md`, "Pub/sub"). The
+//! subscribers are in the Redis port, and this module knows them only as a filter. It sends nothing until pub/sub is
+//! used.
 //!
 //! ```text
 //! port --order--> outbound --Post--> inbound --event--> port        at each node whose filter passes the message

@@ -1,4 +1,5 @@
-//! The notices of long steps (`docs/design/long-steps.md`), during which the owners of some keys answer nothing.
+//! The notices of long steps (`docs/design/redis.md`, "Long steps"), during which the owners of some keys answer
+//! nothing.
 //!
 //! The silence of those owners does not count until the leader ends its notice, or the notice expires. A closed link
 //! counts at once, as ever.

@@ -1,4 +1,5 @@
-//! Opens links to distant peers when they are needed, and closes them when they are not (`docs/design/scale.md`).
+//! Opens links to distant peers when they are needed, and closes them when they are not (`docs/design/membership.md`,
+//! "Large clusters").
 //!
 //! ```text
 //! closed --a message, a visit or a rumour--> opening --introduced, or found silent--> kept --idle and well--> closed

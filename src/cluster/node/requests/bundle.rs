@@ -1,5 +1,5 @@
-//! Bundles, which carry the puts of many keys (`docs/design/bulk.md`): what is checked of one, and how one is
-//! coordinated in an eventual keyspace. The leader of a strong keyspace runs it as one job instead.
+//! Bundles, which carry the puts of many keys (`docs/design/backup.md`, "Bulk work"): what is checked of one, and how
+//! one is coordinated in an eventual keyspace. The leader of a strong keyspace runs it as one job instead.
 //!
 //! Each put becomes an ordinary write whose answer goes to the bundle. A put that cannot begin here and now is left to
 //! the client, which sends it again by itself.

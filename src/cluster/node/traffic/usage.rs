@@ -1,4 +1,4 @@
-//! How full the bounded keyspaces are (`docs/design/bounds.md`).
+//! How full the bounded keyspaces are (`docs/design/keyspaces.md`, "Bounds").
 //!
 //! Each node weighs the shards that it leads, and hears the other leaders' sums. So every key counts once, wherever the
 //! keys crowd. The node's *share* is the part of the bound that goes with its number of shards.

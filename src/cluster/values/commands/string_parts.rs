@@ -1,4 +1,5 @@
-//! What commands can do with a string, whether it is flat in its key's value or in pages (`docs/design/strings.md`).
+//! What commands can do with a string, whether it is flat in its key's value or in pages (`docs/design/collections.md`,
+//! "Large strings").
 //!
 //! Each method is all or nothing.
 

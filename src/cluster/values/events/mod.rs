@@ -1,4 +1,4 @@
-//! The events of Redis' keyspace notifications (`docs/design/pubsub.md`).
+//! The events of Redis' keyspace notifications (`docs/design/redis-connections.md`, "Pub/sub").
 //!
 //! | file | owns |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! A large string as a head and pages of a fixed size (`docs/design/strings.md`).
+//! A large string as a head and pages of a fixed size (`docs/design/collections.md`, "Large strings").
 //!
 //! ```text
 //! head   | format = 2 | id u64 | checksum u64 | length | page size | one bit for each page: it is stored |

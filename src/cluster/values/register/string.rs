@@ -1,4 +1,5 @@
-//! A register's string as the native protocol sees it, whether it is flat or in pages (`docs/design/strings.md`).
+//! A register's string as the native protocol sees it, whether it is flat or in pages (`docs/design/collections.md`,
+//! "Large strings").
 //!
 //! If a page is not in memory, these methods fail, and the leader discards the result and runs the request again.
 

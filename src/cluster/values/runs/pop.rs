@@ -1,5 +1,5 @@
 //! A blocking pop in a batch. It takes no element that another client has waited for longer
-//! (`docs/design/blocking.md`).
+//! (`docs/design/redis-connections.md`, "Blocking commands").
 
 use super::decode::{Batch, What};
 use crate::call::Call;

@@ -1,4 +1,4 @@
-//! A blocking command, from its arrival to its reply (`docs/design/blocking.md`).
+//! A blocking command, from its arrival to its reply (`docs/design/redis-connections.md`, "Blocking commands").
 //!
 //! ```text
 //! try --nothing--> enter the lines, and look --> sleep --woken--> pop --an element--> leave the lines, and reply

@@ -1,4 +1,4 @@
-//! Sends many puts in one request, for import and restore (`docs/design/bulk.md`).
+//! Sends many puts in one request, for import and restore (`docs/design/backup.md`, "Bulk work").
 //!
 //! ```text
 //! put --> gathered --the next tick--> a bundle for each group of owners --stored--> done

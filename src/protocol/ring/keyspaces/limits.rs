@@ -1,5 +1,5 @@
 //! The limits of a keyspace: a cap on its size, and the longest value that Redis clients may write
-//! (`docs/design/bounds.md`).
+//! (`docs/design/keyspaces.md`, "Bounds").
 //!
 //! They are in the table, because all nodes must agree on them. Most keyspaces have the defaults, and no entry.
 

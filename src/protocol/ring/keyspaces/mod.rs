@@ -1,4 +1,4 @@
-//! The rules by which keyspaces are created, renamed, changed and deleted (`docs/design/replication.md`, "Keyspaces").
+//! The rules by which keyspaces are created, renamed, changed and deleted (`docs/design/keyspaces.md`, "Keyspaces").
 //!
 //! ```text
 //! created --delete, if eventual------------------------------------------> deleted

@@ -5,7 +5,7 @@
 //!   ^--------------' lifted, if no order comes in time
 //! ```
 //! A sealed keyspace accepts no writes. So an order to flush, delete or rename it affects only what was written before
-//! the seal, however late the order is carried out. See `docs/design/replication.md`, "Seals".
+//! the seal, however late the order is carried out. See `docs/design/keyspaces.md`, "Seals".
 
 use super::{Edit, KeyspaceError};
 use crate::ring::{Level, Table};

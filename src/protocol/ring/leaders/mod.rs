@@ -1,4 +1,4 @@
-//! Who leads the groups of the strong keyspaces that are spread (`docs/design/placement.md`).
+//! Who leads the groups of the strong keyspaces that are spread (`docs/design/keyspaces.md`, "Together or spread").
 //!
 //! The manager deals the leaders, and records them in the table. So nodes and clients only look them up, and a new deal
 //! can begin with the old one. A group without a record has the order of [`Sector::leaders`].

@@ -1,5 +1,5 @@
 //! The rules by which a strong keyspace is kept together on one set of owners, or spread over all nodes
-//! (`docs/design/placement.md`).
+//! (`docs/design/keyspaces.md`, "Together or spread").
 //!
 //! Keys always stay in their sectors. A keyspace that is *together* has a *home* sector, whose owners own all its
 //! shards. Changing the placement is a *relocation*: every shard moves at once.

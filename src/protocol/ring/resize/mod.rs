@@ -1,4 +1,5 @@
-//! The rules by which a keyspace's number of copies changes while it serves (`docs/design/copies.md`).
+//! The rules by which a keyspace's number of copies changes while it serves (`docs/design/keyspaces.md`,
+//! "Changing the number of copies").
 //!
 //! ```text
 //! N --begin--> N and next N: a request needs its quorum under both --every owner has sent its copies--> next N

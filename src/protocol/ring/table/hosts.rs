@@ -1,5 +1,5 @@
 //! Which members run on the same machine, and so fail together. The planner, the order of fallbacks and `health` all
-//! ask here. See `docs/design/replication.md`, "Hosts".
+//! ask here. See `docs/design/membership.md`, "Hosts".
 
 use super::Table;
 use crate::authority::host_of;

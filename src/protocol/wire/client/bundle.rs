@@ -1,4 +1,5 @@
-//! A bundle: the puts of many keys in one request, as import and restore send them (`docs/design/bulk.md`).
+//! A bundle: the puts of many keys in one request, as import and restore send them (`docs/design/backup.md`,
+//! "Bulk work").
 //!
 //! It travels as an [`Action::Bundle`] on its first key. Every put has the request's operation id and stamp, and takes
 //! effect by itself, so a bundle is not atomic. The reply has a [`Fate`] for each put.

@@ -1,4 +1,5 @@
-//! Redis' pub/sub between nodes (`docs/design/pubsub.md`). Each node sends each other node a numbered stream of items.
+//! Redis' pub/sub between nodes (`docs/design/redis-connections.md`, "Pub/sub"). Each node sends each other node a
+//! numbered stream of items.
 
 use crate::limits::channels::{
     CHANNEL_BYTES_MAX, ENTRIES_MAX, FILTER_BYTES, ITEM_BYTES_MAX, ITEM_OVERHEAD_BYTES,

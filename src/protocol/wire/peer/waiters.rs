@@ -1,4 +1,5 @@
-//! Messages that report to a key's leader which blocked Redis clients wait for the key (`docs/design/blocking.md`).
+//! Messages that report to a key's leader which blocked Redis clients wait for the key
+//! (`docs/design/redis-connections.md`, "Blocking commands").
 
 use crate::limits::KEY_BYTES_MAX;
 use crate::types::{Key, KeyspaceId};

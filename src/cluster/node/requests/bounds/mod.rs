@@ -1,4 +1,4 @@
-//! Keeps keyspaces within their bounds (`docs/design/bounds.md`). It runs at the end of each turn.
+//! Keeps keyspaces within their bounds (`docs/design/keyspaces.md`, "Bounds"). It runs at the end of each turn.
 //!
 //! ```text
 //! weigh the shards that this node leads --> tell the peers

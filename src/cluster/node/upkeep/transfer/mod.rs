@@ -1,4 +1,4 @@
-//! Streams sectors to the nodes that are to own them (`docs/design/replication.md`, "Tables and moves").
+//! Streams sectors to the nodes that are to own them (`docs/design/membership.md`, "Tables and moves").
 //!
 //! ```text
 //! a durable table has a slot moving from this node, or from an evicted co-owner --> a stream, from the first key
@@ -13,7 +13,7 @@
 //! A strong shard has arrived only when the new owner has also accepted a checkpoint, which proves its copy complete.
 //!
 //! A change of the number of copies or of a placement uses the same streams, but each first offers its hash roots, and
-//! sends only the shards that differ (`docs/design/copies.md`).
+//! sends only the shards that differ (`docs/design/keyspaces.md`, "Changing the number of copies").
 //!
 //! Each receiver gets a few sectors at a time. So sectors change hands one by one, and a receiver that hangs holds up
 //! no other. A stream that cannot go on is queued behind all others.

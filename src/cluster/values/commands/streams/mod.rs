@@ -1,4 +1,5 @@
-//! Streams (`docs/design/streams.md`). This file opens one for a command, and stores what that has changed.
+//! Streams (`docs/design/collections.md`, "Streams"). This file opens one for a command, and stores what that has
+//! changed.
 //!
 //! | file | owns |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Pub/sub at the node that a client uses (`docs/design/pubsub.md`). The node carries messages between ports.
+//! Pub/sub at the node that a client uses (`docs/design/redis-connections.md`, "Pub/sub"). The node carries messages
+//! between ports.
 //!
 //! | file | owns |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Sentinel: how a client that knows only one master finds a node that serves (`docs/design/sentinel.md`).
+//! Sentinel: how a client that knows only one master finds a node that serves (`docs/design/redis-connections.md`,
+//! "Sentinel").
 //!
 //! Nothing is elected or stored here, and no other node is asked. Any node serves any key, so a wrong answer costs one
 //! hop, and never a write.

@@ -1,4 +1,5 @@
-//! Client tracking: tells a client when a key that it may have cached has changed (`docs/design/tracking.md`).
+//! Client tracking: tells a client when a key that it may have cached has changed (`docs/design/redis-connections.md`,
+//! "Client tracking").
 //!
 //! ```text
 //! all nodes --names--> Feed --> KeyTable --readers--> Client --pushes--> its session

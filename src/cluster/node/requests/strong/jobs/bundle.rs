@@ -1,4 +1,4 @@
-//! Runs a bundle: the puts of many keys of one group, as one job (`docs/design/bulk.md`).
+//! Runs a bundle: the puts of many keys of one group, as one job (`docs/design/backup.md`, "Bulk work").
 //!
 //! Each key keeps its own receipt, exactly as if its put had come alone. So the puts need no held frame, and a retry
 //! may come as the same bundle or key by key. A put that cannot be applied now changes nothing, and is left to the

@@ -1,4 +1,5 @@
-//! Runs the batches of Redis commands that need a [long step](gtstore_values::step) (`docs/design/long-steps.md`).
+//! Runs the batches of Redis commands that need a [long step](gtstore_values::step) (`docs/design/redis.md`,
+//! "Long steps").
 //!
 //! ```text
 //! a short step is over a limit --> all peers are told that the owners are busy --next turn--> the long step

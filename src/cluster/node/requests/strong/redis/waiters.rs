@@ -1,4 +1,4 @@
-//! Wakes blocked Redis commands, at the leader of their keys (`docs/design/blocking.md`).
+//! Wakes blocked Redis commands, at the leader of their keys (`docs/design/redis-connections.md`, "Blocking commands").
 //!
 //! ```text
 //! the port's notes --> each key's leader: its lines --a flight with the key has landed--> the ids of those to wake
