@@ -1,5 +1,5 @@
 //! Lets a change of the number of copies or of a placement begin, and ends it when every owner is done
-//! (`docs/design/keyspaces.md`, "Changing the number of copies", `docs/design/keyspaces.md`, "Together or spread").
+//! (`docs/design/keyspaces.md`, "Changing the number of copies" and "Together or spread").
 //!
 //! `ring::resize` and `ring::placement` have the rules for the table. A node's report that it is done counts only while
 //! that connection lasts, and until its next report, since a node that has restarted may have lost data. So a new
