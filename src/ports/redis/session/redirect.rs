@@ -1,4 +1,4 @@
-//! MOVED, for cluster clients whose map of slots is out of date (`docs/design/redis.md`).
+//! MOVED, for cluster clients whose map of slots is out of date (`docs/design/redis-connections.md`).
 //!
 //! A plain client would fail on MOVED, and most cluster clients look like plain ones. So MOVED is only for a connection
 //! that has fetched the map and kept to it, or whose name asks for it. Every other command is forwarded.
