@@ -1,4 +1,4 @@
-//! Watches and mirrors against real processes. `GTSTORE_WATCH_SCALE=10` gives the sizes of `docs/performance.md`.
+//! Watches and mirrors against real processes. `GTSTORE_WATCH_SCALE=10` makes them ten times as large.
 
 mod library;
 pub mod mirror;
