@@ -14,11 +14,17 @@ from .cache import Cache
 from .carts import Carts
 from .cluster import Cluster
 from .faults import Round
+from .imports import Imports
 from .jobs import Jobs
+from .listings import Listings
+from .mirror import Mirror
 from .resources import Resources
+from .sentinel import SentinelJobs
 from .short_lived import ShortLived
+from .strings import Strings
 from .tally import COLUMNS
 from .tasks import Broken, await_task, note, spawn
+from .tracking import Tracking
 from .watcher import Watcher
 from .workload import judged
 
@@ -28,17 +34,24 @@ class Soak:
         self.cluster, self.seed = cluster, seed
         self.bank, carts = Bank(cluster, seed), Carts(cluster, seed)
         short_lived = ShortLived(cluster, seed, "ttl-strong", is_strong=True)
+        self.queue, listings = SentinelJobs(cluster, seed), Listings(cluster, seed)
         self.workloads = [
             self.bank,
             Jobs(cluster, seed, "jobs-tagged", prefix="{jobs}:"),
             Jobs(cluster, seed, "jobs-spread", prefix="jobs:"),
+            self.queue,
             Cache(cluster, seed),
+            Tracking(cluster, seed),
+            Strings(cluster, seed),
+            listings,
             carts,
             short_lived,
             ShortLived(cluster, seed, "ttl-eventual", is_strong=False),
         ]
         self.watchers = [Watcher(workload) for workload in (self.bank, carts, short_lived)]
-        self.tallies = [workload.tally for workload in self.workloads] + [watcher.tally for watcher in self.watchers]
+        self.imports, self.mirror = Imports(cluster, listings.name), Mirror(cluster, self.bank)
+        self.steady = [workload.tally for workload in self.workloads] + [watcher.tally for watcher in self.watchers]
+        self.tallies = [*self.steady, self.imports.tally, self.mirror.tally]
         self.faults: Counter[str] = Counter()
         self.resources = Resources(cluster)
 
@@ -54,7 +67,9 @@ class Soak:
                 for workload in self.workloads
                 for step, rate in workload.steps()
             ]
-            Round(self.cluster, self.bank, self.tallies, self.faults, round_seconds).run(f"{self.seed} {number}")
+            self.mirror.start()
+            faults = Round(self.cluster, self.bank, self.queue, self.imports, self.steady, self.faults, round_seconds)
+            faults.run(f"{self.seed} {number}")
             is_over.set()
             for client in clients:
                 client.join()
@@ -66,12 +81,16 @@ class Soak:
 
     def settle(self) -> None:
         """Checks everything at rest, before later writes can cover a loss."""
+        # A promotion mostly waits.
+        promotion = spawn(self.mirror.settle)
+        self.imports.settle()
         for workload in self.workloads:
             with judged(client := workload.client()):
                 workload.settle(client)
         for watcher in self.watchers:
             with judged(client := watcher.workload.client(watcher.tally)):
                 watcher.settle(client)
+        promotion.join()
         note("== all data is checked")
 
     def total(self, *columns: str) -> int:

@@ -87,6 +87,10 @@ class Bank(Watched):
             if found.get(account, 0) != expected:
                 raise Wrong(f"{account} should have {expected}: {found}")
 
+    def audit_copy(self, keyspace: str, floor: Numbers) -> None:
+        records = map(json.loads, self.cluster.insist(f"export - -k {keyspace}").splitlines())
+        self.audit({record["key"]: int(record["value"]) for record in records}, floor)
+
     def contents(self, client: Client) -> Contents:
         floor = self.floor()
         answer, _ = self.commit(client, {"then": [{"op": "get", "key": key} for key in ACCOUNTS + TELLERS]})

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from .cluster import CA_FILE, Cluster
+from .containers import Server
 from .tally import Tally, Wrong
 from .tasks import note
 
@@ -38,6 +39,10 @@ class Unexpected(Wrong):
     """An error that no fault explains."""
 
 
+class Push(list[Any]):
+    """A RESP3 message that answers no command."""
+
+
 @dataclass
 class Response:
     status: int
@@ -56,18 +61,27 @@ class Client:
         self.random = random.Random(seed)
         self.tls = ssl.create_default_context(cafile=CA_FILE)
         self.socket: ssl.SSLSocket | None = None
+        self.replies: io.BufferedIOBase = io.BytesIO()
         self.node = cluster.nodes[0]
+        # If set, the one node that this client connects to.
+        self.only: Server | None = None
+        # The first commands on each Redis connection.
+        self.greeting: list[tuple[object, ...]] = [("AUTH", token), ("SELECT", keyspace)]
+
+    def choose(self, port: int) -> Server:
+        return self.only or self.random.choice(self.cluster.nodes)
 
     def connect(self, port: int) -> ssl.SSLSocket:
         if not self.socket:
-            self.node = self.random.choice(self.cluster.nodes)
+            self.node = self.choose(port)
             try:
                 plain = socket.create_connection((self.node.client_host, port), TIMEOUT_SECONDS)
                 plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 self.socket = self.tls.wrap_socket(plain, server_hostname="member.gtstore.internal")
                 if port == REDIS_PORT:
-                    self.exchange("AUTH", self.token)
-                    self.exchange("SELECT", self.keyspace)
+                    self.replies = self.socket.makefile("rb")
+                    for words in self.greeting:
+                        self.exchange(*words)
             except ssl.SSLCertVerificationError as error:
                 raise Wrong(f"a bad certificate: {error}") from error
             except (OSError, Unknown) as error:
@@ -75,6 +89,7 @@ class Client:
         return self.socket
 
     def close(self) -> None:
+        self.replies.close()
         if self.socket:
             self.socket.close()
         self.socket = None
@@ -116,8 +131,12 @@ class Client:
         connection = self.connect(REDIS_PORT)
         bulks = "".join(f"${len(word)}\r\n{word}\r\n" for word in map(str, words))
         connection.sendall(f"*{len(words)}\r\n{bulks}".encode())
-        with connection.makefile("rb") as stream:
-            return read_reply(stream)
+        while isinstance(reply := read_reply(self.replies), Push):
+            self.hear(reply)
+        return reply
+
+    def hear(self, push: Push) -> None:
+        raise Unexpected(f"the push {push}")
 
     def redis(self, *words: object) -> Any:
         return self.call(f"{words[0]} {words[1]}", lambda: self.exchange(*words))
@@ -131,7 +150,7 @@ def read_line(stream: io.BufferedIOBase) -> str:
 
 
 def read_reply(stream: io.BufferedIOBase) -> Any:
-    """A RESP2 reply whose strings have no line break."""
+    """A reply whose strings have no line break. A map comes as a list of its names and values."""
     line = read_line(stream)
     match line[0], line[1:]:
         case "+", text:
@@ -142,6 +161,12 @@ def read_reply(stream: io.BufferedIOBase) -> Any:
             return None if length == "-1" else read_line(stream)
         case "*", length:
             return [read_reply(stream) for _ in range(int(length))]
+        case "%", length:
+            return [read_reply(stream) for _ in range(2 * int(length))]
+        case ">", length:
+            return Push(read_reply(stream) for _ in range(int(length)))
+        case "_", "":
+            return None
         case "-", text if text.startswith(("TRYAGAIN", "CLUSTERDOWN", "OOM", "NOSCRIPT")):
             raise Failed(text)
         case "-", text if text.startswith("ERR outcome unknown"):

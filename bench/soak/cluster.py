@@ -1,6 +1,5 @@
 """The secure cluster in the current directory, and its administrator's commands."""
 
-import itertools
 import json
 import os
 import subprocess
@@ -11,7 +10,7 @@ from .containers import Network, Server
 from .tasks import PATIENCE_SECONDS, Broken, eventually, note, spawn, wait_for
 
 MANAGERS, NODES = 3, 5
-CA_FILE = "manager1/tls/ca.pem"
+CA_FILE, ADMIN_TLS = "manager1/tls/ca.pem", "manager1/tls/admin"
 # So small that the cache, compaction and reaping reach their steady state within minutes.
 NODE_SETTINGS = "--cache-bytes 1MiB --segment-bytes 256KiB --reap-after 60"
 # Likewise: the managers keep a used invitation until it expires, which takes an hour by default.
@@ -24,7 +23,8 @@ class Cluster:
         self.networks = Network(label, "peers"), Network(label, "clients")
         self.managers = [Server(label, f"manager{n}", n, *self.networks) for n in range(1, MANAGERS + 1)]
         self.group = ",".join(manager.peer_host for manager in self.managers)
-        self.numbers = itertools.count(1)
+        # Former members too.
+        self.all_nodes: list[Server] = []
         # The members, oldest first. The list is replaced and never changed, because clients choose from it.
         self.nodes = [self.new_node() for _ in range(NODES)]
         # These are never killed and never leave, since a restart would hide a leak.
@@ -34,7 +34,7 @@ class Cluster:
         self.once("certs init manager1/tls")
         for manager in self.managers[1:]:
             self.once(f"certs init {manager.name}/tls --from manager1/tls")
-        os.environ.update(GTSTORE_MANAGER=self.group, GTSTORE_TLS="manager1/tls/admin")
+        os.environ.update(GTSTORE_MANAGER=self.group, GTSTORE_TLS=ADMIN_TLS)
         command = f"gtstore-manager --managers {self.group} --sectors 64 --min-nodes {NODES}"
         for thread in [spawn(partial(manager.create, command)) for manager in self.managers]:
             thread.join()
@@ -43,8 +43,9 @@ class Cluster:
         self.await_health()
 
     def new_node(self) -> Server:
-        number = next(self.numbers)
-        return Server(self.label, f"node{number}", MANAGERS + number, *self.networks)
+        number = len(self.all_nodes) + 1
+        self.all_nodes.append(Server(self.label, f"node{number}", MANAGERS + number, *self.networks))
+        return self.all_nodes[-1]
 
     def start_node(self, node: Server) -> None:
         invitation = node.directory / "invitation"
@@ -80,9 +81,16 @@ class Cluster:
     def ask(self, line: str) -> Any:
         return json.loads(self.insist(f"{line} -o json"))
 
-    def state_of(self, node: Server) -> str | None:
-        states = {row["addr"]: str(row["state"]) for row in self.ask("query")["nodes"]}
-        return states.get(f"{node.peer_host}:7401")
+    def members_at(self, node: Server) -> dict[int, str]:
+        """The states of the members with this address, by their numbers. An emptied node gets a new number."""
+        rows = self.ask("query")["nodes"]
+        return {row["id"]: row["state"] for row in rows if row["addr"] == f"{node.peer_host}:7401"}
+
+    def is_normal(self, node: Server) -> bool:
+        return "normal" in self.members_at(node).values()
+
+    def settings_of(self, keyspace: str) -> Any:
+        return next(row for row in self.ask("keyspace list") if row["name"] == keyspace)
 
     def acting(self) -> Server:
         """The acting manager, once the others stand by."""

@@ -1,20 +1,23 @@
-"""The faults and operations of one round. Five threads run them side by side, so that they meet in ever new ways.
+"""The faults and operations of one round. Seven threads run them side by side, so that they meet in ever new ways.
 
 At most one node and one manager are away at a time. The manual then allows no loss, and promises service.
 """
 
-import json
 import random
+import shutil
 import time
 from collections import Counter
+from dataclasses import dataclass
 from functools import partial
 
 from .bank import Bank
 from .cluster import Cluster
 from .containers import Server
+from .imports import Imports
+from .sentinel import SentinelJobs
 from .tally import Tally, Wrong
-from .tasks import note, spawn, wait_for
-from .workload import CONFLICT
+from .tasks import Broken, eventually, note, spawn, wait_for
+from .workload import CONFLICT, NOT_FOUND, USAGE
 
 # How each begins and ends.
 OUTAGES = {
@@ -22,24 +25,36 @@ OUTAGES = {
     "paused": (Server.pause, Server.resume),
     "cut off": (Server.cut_off, Server.reconnect),
 }
-# The exit codes for an unknown keyspace and an unknown certificate.
-USAGE, NOT_FOUND = 2, 3
+# Each round gives one of these keyspaces the other placement, and one the other durability.
+CHANGED = ["redis-0", "tracked", "strings", "listed", "jobs-spread"]
+SETTINGS = {"placement": {"together", "spread"}, "durability": {"os", "sync"}}
 
 
+@dataclass
 class Round:
-    def __init__(self, cluster: Cluster, bank: Bank, tallies: list[Tally], counts: Counter[str], seconds: float):
-        self.cluster, self.bank, self.tallies, self.counts, self.seconds = cluster, bank, tallies, counts, seconds
-        self.leaver = next(node for node in cluster.nodes if node not in cluster.lasting)
-        self.backup_floor = bank.floor()
+    cluster: Cluster
+    bank: Bank
+    queue: SentinelJobs
+    imports: Imports
+    # Of the workloads and watchers that must make progress in each outage.
+    tallies: list[Tally]
+    counts: Counter[str]
+    seconds: float
+
+    def __post_init__(self) -> None:
+        self.leaver = next(node for node in self.cluster.nodes if node not in self.cluster.lasting)
+        self.backup_floor = self.bank.floor()
 
     def run(self, seed: str) -> None:
         lanes = [self.strike_nodes, self.strike_managers, self.replace_node, self.renew, self.back_up]
+        lanes += [self.change_keyspaces, self.import_records]
         threads = [spawn(partial(lane, random.Random(f"{seed} {lane.__name__}"))) for lane in lanes]
         time.sleep(self.seconds)
         for thread in threads:
             thread.join()
         self.leaver.remove()
         self.cluster.await_health()
+        self.empty_node(random.Random(f"{seed} empty_node"))
         self.restore()
 
     def count(self, kind: str, subject: str = "") -> None:
@@ -60,15 +75,24 @@ class Round:
             wait_for(f"progress of {tally.name} while {server.name} is {kind}", partial(tally.has_passed, mark))
         if role == "manager":
             self.cluster.insist("keyspace set default --r 2")
+        else:
+            wait_for(f"the sentinels to name another master than {server.name}", partial(self.is_avoided, server))
         end(server)
         note(f"== {server.name} is back")
 
+    def is_avoided(self, away: Server) -> bool:
+        sentinels = [node for node in self.cluster.nodes if node not in (away, self.leaver)]
+        return self.queue.masters(sentinels).isdisjoint({away, None})
+
     def strike_nodes(self, dice: random.Random) -> None:
+        # The master may be one of the nodes that are never killed.
+        masters_fate = dice.choice(["paused", "cut off"])
         for kind in dice.sample(list(OUTAGES), len(OUTAGES)):
             self.rest(dice, 0.2)
             # A node that has left cannot start again.
             spared = [*self.cluster.lasting, self.leaver] if kind == "killed" else []
-            self.strike("node", kind, dice.choice([node for node in self.cluster.nodes if node not in spared]), dice)
+            victim = dice.choice([node for node in self.cluster.nodes if node not in spared])
+            self.strike("node", kind, self.queue.await_master() if kind == masters_fate else victim, dice)
 
     def strike_managers(self, dice: random.Random) -> None:
         for kind in dice.sample(list(OUTAGES), len(OUTAGES)):
@@ -84,16 +108,50 @@ class Round:
         cluster.start_node(joiner)
         wait_for(f"{joiner.name} to be ready", lambda: joiner.logged(" ready on "))
         cluster.nodes = [*cluster.nodes, joiner]
-        wait_for(f"{joiner.name} to get its share", lambda: cluster.state_of(joiner) == "normal")
+        wait_for(f"{joiner.name} to get its share", lambda: cluster.is_normal(joiner))
         self.count("node joined", joiner.name)
         self.rest(dice, 0.2)
         line = f"cluster leave {leaver.peer_host}:7401 --apply"
-        wait_for(line, lambda: cluster.run(line).returncode == 0 or cluster.state_of(leaver) != "normal")
+        wait_for(line, lambda: cluster.run(line).returncode == 0 or not cluster.is_normal(leaver))
         wait_for(f"{leaver.name} to leave", leaver.has_left)
         cluster.nodes = [node for node in cluster.nodes if node is not leaver]
         leaver.kill()
         cluster.insist(f"certs revoke {leaver.peer_host}", NOT_FOUND)
         self.count("node left", leaver.name)
+
+    def empty_node(self, dice: random.Random) -> None:
+        """A node loses its disk, and must take its own place again without a command. No other may be away."""
+        cluster = self.cluster
+        node = dice.choice([node for node in cluster.nodes if node not in cluster.lasting])
+        former = cluster.members_at(node)
+        node.kill()
+        shutil.rmtree(node.directory / "data")
+        self.count("node emptied", node.name)
+        node.start()
+
+        def has_succeeded() -> bool:
+            return any(state == "normal" for number, state in cluster.members_at(node).items() if number not in former)
+
+        wait_for(f"the empty {node.name} to take its former place", has_succeeded)
+        cluster.await_health()
+
+    def change_keyspaces(self, dice: random.Random) -> None:
+        for setting, values in SETTINGS.items():
+            self.rest(dice, 0.3)
+            keyspace = dice.choice(CHANGED)
+            (value,) = values - {self.cluster.settings_of(keyspace)[setting]}
+            self.cluster.insist(f"keyspace set {keyspace} --{setting} {value}")
+            if not eventually(partial(self.has_setting, keyspace, setting, value)):
+                raise Broken(f"the {setting} of {keyspace} is not {value}, although the command has succeeded")
+            self.count(f"{setting} changed", f"{keyspace} {value}")
+
+    def has_setting(self, keyspace: str, setting: str, value: str) -> bool:
+        return bool(self.cluster.settings_of(keyspace)[setting] == value)
+
+    def import_records(self, dice: random.Random) -> None:
+        self.rest(dice, 0.8)
+        self.imports.run(mark=dice.getrandbits(32))
+        self.count("records imported")
 
     def renew(self, dice: random.Random) -> None:
         self.rest(dice, 0.8)
@@ -113,9 +171,8 @@ class Round:
 
     def restore(self) -> None:
         self.cluster.insist("backup restore backups -k bank --as restored", CONFLICT)
-        records = map(json.loads, self.cluster.insist("export - -k restored").splitlines())
         try:
-            self.bank.audit({record["key"]: int(record["value"]) for record in records}, self.backup_floor)
+            self.bank.audit_copy("restored", self.backup_floor)
         except Wrong as verdict:
             self.bank.tally.record(verdict, "the restored backup")
         self.cluster.insist("keyspace delete restored --yes", USAGE)

@@ -30,8 +30,8 @@ return {last[1], job, taken}
 
 
 class Jobs(Workload):
-    def __init__(self, cluster: Cluster, seed: str, name: str, prefix: str) -> None:
-        super().__init__(cluster, seed, name, "--strong --durability os")
+    def __init__(self, cluster: Cluster, seed: str, name: str, prefix: str, placement: str = "spread") -> None:
+        super().__init__(cluster, seed, name, f"--strong --durability os --placement {placement}")
         self.prefix = prefix
         self.turns: Counter[str] = Counter()
         self.pushed = 0

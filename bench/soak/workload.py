@@ -12,8 +12,8 @@ from .cluster import Cluster
 from .tally import Tally, Wrong
 from .tasks import wait_for
 
-# The exit code for a name that is taken.
-CONFLICT = 6
+# The exit codes for an unknown keyspace, an unknown certificate and a name that is taken.
+USAGE, NOT_FOUND, CONFLICT = 2, 3, 6
 
 T = TypeVar("T")
 Step = Callable[[Client], object]

@@ -1,0 +1,86 @@
+"""Keys with one prefix come and go among many others, and are listed by KEYS and SCAN.
+
+One client writes and lists in turn. So a listing must have exactly the keys that exist, except for those that a write
+with an unknown outcome may have changed. No name is used twice.
+"""
+
+import itertools
+from functools import partial
+
+from .clients import Client, Unknown
+from .cluster import Cluster
+from .tally import Lost, Wrong
+from .tasks import eventually
+from .workload import Step, Workload, until_answered
+
+PREFIX = "session:"
+KEYS_MAX = 20
+
+
+class Listings(Workload):
+    def __init__(self, cluster: Cluster, seed: str) -> None:
+        # The other keys are those of the imports.
+        super().__init__(cluster, seed, "listed", "--strong --durability os")
+        self.numbers = itertools.count()
+        self.present: set[str] = set()
+        self.in_doubt: set[str] = set()
+
+    def steps(self) -> list[tuple[Step, float]]:
+        return [(self.use, 3)]
+
+    def use(self, client: Client) -> None:
+        client.random.choice([self.add, self.add, self.add, self.remove, self.keys, self.scan])(client)
+
+    def add(self, client: Client) -> None:
+        if len(self.present) >= KEYS_MAX:
+            return self.remove(client)
+        key = f"{PREFIX}{next(self.numbers)}"
+        self.write(client, "SET", key, "here")
+        self.present.add(key)
+
+    def remove(self, client: Client) -> None:
+        if self.present:
+            key = client.random.choice(sorted(self.present))
+            self.write(client, "DEL", key)
+            self.present.remove(key)
+
+    def write(self, client: Client, command: str, key: str, *words: str) -> None:
+        try:
+            client.redis(command, key, *words)
+        except Unknown:
+            self.present.discard(key)
+            self.in_doubt.add(key)
+            raise
+        self.tally.count("progress")
+
+    def keys(self, client: Client) -> None:
+        self.check("KEYS", client.redis("KEYS", f"{PREFIX}*"))
+
+    def scan(self, client: Client) -> None:
+        cursor, found = "0", []
+        while True:
+            cursor, page = client.redis("SCAN", cursor, "MATCH", f"{PREFIX}*", "COUNT", KEYS_MAX // 4)
+            found += page
+            if cursor == "0":
+                return self.check("SCAN", found)
+
+    def check(self, how: str, found: list[str]) -> None:
+        if missing := self.present.difference(found):
+            raise Lost(f"{how} lacks {sorted(missing)}")
+        if len(set(found)) != len(found) or set(found) - self.present - self.in_doubt:
+            raise Wrong(f"{how} lists {sorted(found)} for {sorted(self.present)}")
+
+    def settle(self, client: Client) -> None:
+        for key in self.in_doubt:
+            until_answered(client, partial(client.redis, "DEL", key))
+        self.in_doubt.clear()
+        for listing in self.keys, self.scan:
+            until_answered(client, partial(listing, client))
+        if not eventually(self.command_lists_no_other):
+            raise Wrong(f"gtstore keys goes on listing more than {sorted(self.present)}")
+
+    def command_lists_no_other(self) -> bool:
+        """Unlike KEYS, the command can list a deleted key from a stale copy, until that is repaired or dropped."""
+        found = self.cluster.insist(f"keys {PREFIX} -k {self.name}").split()
+        self.check("gtstore keys", [key for key in found if key in self.present])
+        return len(found) == len(self.present)
