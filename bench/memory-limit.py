@@ -23,8 +23,9 @@ import urllib.request
 from collections.abc import Callable
 
 sys.dont_write_bytecode = True
-from ports import reserve_port
 from resp import Redis  # noqa: E402
+
+from ports import reserve_port  # noqa: E402
 
 GREEDY = "local t = {} for i = 1, 1e6 do t[i] = string.rep('x', 65536) .. i end"
 # The keys of one round differ only in their last three digits. A round is made by one replacement in these texts, so

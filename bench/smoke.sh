@@ -44,7 +44,7 @@ benchmarks=(
   "bench/backup.sh --keys 500 --rate 200 --rounds 1 --seconds 0.3 --sectors 64"
   "bench/prefix.sh --keys 500 --rounds 1"
   "--bench planner --runs 1 --sectors 64"
-  "--bench node --keys 200 --ops 256"
+  "--bench node --keys 2000 --ops 2000"
   "$bin/gtstore-sim --scale 10"
   # Last and alone, since its nine servers need both cores.
   "bench/soak.sh --minutes 0 --round 10 --seed 1"
