@@ -128,6 +128,7 @@ impl Store {
     ///
     /// # Errors
     /// No server replies at any of the addresses, or [`open`](Self::open) fails.
+    #[doc(alias = "init")]
     pub fn connect(addrs: &str) -> Result<Self, Error> {
         Self::connect_with(addrs, Credentials::default())
     }
@@ -289,6 +290,7 @@ impl Store {
     ///
     /// # Errors
     /// The first error among the submitted calls whose outcome had not been collected.
+    #[doc(alias = "finalize")]
     pub fn close(mut self) -> Result<(), Error> {
         let mut first = Ok(());
         while let Some((_, outcome)) = self.next_done()? {
