@@ -1,5 +1,6 @@
-//! The monotonic clock, the wall clock, and a thread's CPU time.
+//! The monotonic clock, the wall clock, and CPU time.
 
+use crate::platform::Platform;
 use gtstore_protocol::types::{Instant, Now, WallMs};
 use rustix::time::{ClockId, clock_gettime};
 use std::cell::Cell;
@@ -23,15 +24,14 @@ pub fn mono() -> Instant {
     Instant(0).after(since_boot().saturating_sub(*START))
 }
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
 fn since_boot() -> Duration {
-    read(ClockId::Boottime)
+    read(Platform::current().monotonic_clock())
 }
 
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-fn since_boot() -> Duration {
-    static START: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
-    START.elapsed()
+/// The CPU time that all threads of this process have used, in microseconds.
+#[must_use]
+pub fn process_cpu_us() -> u64 {
+    u64::try_from(read(ClockId::ProcessCPUTime).as_micros()).unwrap_or(u64::MAX)
 }
 
 /// The CPU time that this thread has used. The result may be up to a quarter of a millisecond old.

@@ -7,11 +7,13 @@
 //! | [`client_conns`], [`watch_conn`] | a client's connections; that of its watches |
 //! | [`whole_file`] | small files: read up to a limit, and replaced atomically |
 //! | [`clock`], [`random`] | clocks; randomness |
+//! | [`platform`] | all that only Linux offers, with fallbacks for other systems |
 
 pub mod client_conns;
 pub mod clock;
 pub mod limits;
 mod log_limit;
+pub mod platform;
 pub mod random;
 pub mod sockets;
 pub mod tls;

@@ -1,5 +1,6 @@
 //! Randomness from the operating system: ids, and the jitter of retries.
 
+use crate::platform::Platform;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
@@ -27,12 +28,11 @@ pub fn jittered(ms: u64) -> u64 {
 /// each start counts as the first after a reboot.
 #[must_use]
 pub fn boot_id() -> u64 {
-    boot_id_in(&std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default())
+    boot_id_on(Platform::current())
 }
 
-fn boot_id_in(text: &str) -> u64 {
-    let known = u128::from_str_radix(&text.trim().replace('-', ""), 16).ok().filter(|&id| id != 0);
-    known.map_or_else(|| RandomState::new().build_hasher().finish(), |id| id as u64)
+fn boot_id_on(platform: Platform) -> u64 {
+    platform.boot_id().unwrap_or_else(|| RandomState::new().build_hasher().finish())
 }
 
 #[cfg(test)]
@@ -55,15 +55,13 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn a_boot_has_one_id() {
         assert_eq!(boot_id(), boot_id());
     }
 
     #[test]
     fn an_unknown_boot_is_never_taken_for_an_earlier_one() {
-        assert_eq!(boot_id_in("00000000-0000-0001-0000-00000000002a\n"), 42);
-        for text in ["", "hidden", "00000000-0000-0000-0000-000000000000"] {
-            assert_ne!(boot_id_in(text), boot_id_in(text));
-        }
+        assert_ne!(boot_id_on(Platform::Portable), boot_id_on(Platform::Portable));
     }
 }

@@ -6,13 +6,12 @@
 use super::probe;
 use crate::limits::MANAGER_START_WAIT;
 use gtstore_admin::readiness::Verdict;
+use gtstore_net::platform::Platform;
 use gtstore_protocol::limits::cli::{PROBE_EVERY, PROBE_TIMEOUT};
 use std::ffi::OsStr;
 use std::io;
 use std::net::SocketAddr;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::net::{self as unix, UnixDatagram};
+use std::os::unix::net::UnixDatagram;
 use std::time::Instant;
 
 const SOCKET_VARIABLE: &str = "NOTIFY_SOCKET";
@@ -79,9 +78,6 @@ fn send(message: &str) {
 }
 
 fn send_to(socket: &OsStr, message: &str) -> io::Result<()> {
-    let addr = match socket.as_bytes().strip_prefix(b"@") {
-        Some(name) => unix::SocketAddr::from_abstract_name(name)?,
-        None => unix::SocketAddr::from_pathname(socket)?,
-    };
+    let addr = Platform::current().unix_address(socket)?;
     UnixDatagram::unbound()?.send_to_addr(message.as_bytes(), &addr).map(drop)
 }

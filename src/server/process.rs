@@ -1,5 +1,6 @@
 //! Metrics, limits and signals of this process, from the OS.
 
+use gtstore_net::platform::Platform;
 use rustix::process::{Resource, Rlimit, getpid, getrlimit, setrlimit};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,9 +8,6 @@ use std::sync::{Arc, OnceLock};
 
 /// The open-file limit that a server requests, for its connections and segments.
 const OPEN_FILES_WANTED: u64 = 16_384;
-
-/// The unit of CPU times in `/proc`, independent of the kernel's tick rate.
-const TICK_US: u64 = 10_000;
 
 /// A handler that stands in for a signal's default action.
 struct StandIn {
@@ -40,28 +38,9 @@ pub fn take_over(signals: &[i32]) {
     }
 }
 
-/// CPU time in microseconds; 0 if unavailable.
-pub(super) fn cpu_us() -> u64 {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // Skip past the command name, which may contain anything. User and system time are the 12th and 13th fields after
-    // it.
-    let fields = stat.rsplit_once(')').map_or("", |(_, fields)| fields).split_whitespace();
-    fields.skip(11).take(2).filter_map(|ticks| ticks.parse::<u64>().ok()).sum::<u64>() * TICK_US
-}
-
 /// Resident set size; 0 if unavailable.
 pub(super) fn resident_bytes() -> u64 {
-    status_bytes("VmRSS:")
-}
-
-/// The resident memory that the kernel cannot drop and read again from a file; 0 if unavailable.
-pub(super) fn anonymous_bytes() -> u64 {
-    status_bytes("RssAnon:")
-}
-
-fn status_bytes(name: &str) -> u64 {
-    let kib = status(name).and_then(|text| text.strip_suffix("kB")?.trim().parse::<u64>().ok());
-    kib.unwrap_or(0) * 1024
+    Platform::current().resident_bytes()
 }
 
 /// The subset of `signals` that were not inherited as ignored. A shell ignores SIGINT for a background command, so that
@@ -73,22 +52,12 @@ pub fn heeded(signals: &[i32]) -> Vec<i32> {
 
 /// Whether the process inherited `signal` as ignored, like SIGHUP under `nohup`. Call this before installing a handler.
 pub fn ignores(signal: i32) -> bool {
-    let ignored = status("SigIgn:").and_then(|text| u64::from_str_radix(&text, 16).ok());
-    // The lowest bit is signal 1.
-    ignored.is_some_and(|signals| (signals << 1) >> signal & 1 == 1)
-}
-
-/// A field of `/proc/self/status`.
-fn status(name: &str) -> Option<String> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    // The first line has the program's name, which could contain `name`.
-    let (_, text) = status.split_once('\n')?.1.split_once(name)?;
-    Some(text.lines().next()?.trim().to_owned())
+    Platform::current().ignores(signal)
 }
 
 /// The number of open descriptors, and their limit.
 pub(super) fn open_files() -> (u64, u64) {
-    let open = std::fs::read_dir("/proc/self/fd").map_or(0, |entries| entries.count() as u64);
+    let open = Platform::current().open_descriptors();
     (open, getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))
 }
 

@@ -18,7 +18,8 @@ use super::signals::StopSignals;
 use crate::console::CANNOT_LISTEN;
 use gtstore_access::{self as access, AccessList};
 use gtstore_engine::DiskRequest;
-use gtstore_net::clock::Clock;
+use gtstore_net::clock::{self, Clock};
+use gtstore_net::platform::Platform;
 use gtstore_net::sockets::{Net, NetEvent};
 use gtstore_ports::gateway::Hosts;
 use gtstore_ports::redis;
@@ -215,7 +216,7 @@ impl Server {
         let traffic = self.net.traffic();
         ProcessFigures {
             started: self.started,
-            cpu_us: process::cpu_us(),
+            cpu_us: clock::process_cpu_us(),
             resident_bytes: process::resident_bytes(),
             native_connections: traffic.native_connections as u64,
             http_connections: traffic.http_connections as u64,
@@ -378,6 +379,12 @@ pub(super) fn main<S: Configured>(
     let outcome = logging::start(values.text(&table::LOG_LEVEL).as_deref()).and_then(|()| {
         for warning in stray_variables(Some(S::SERVER)) {
             log::warn!("{warning}");
+        }
+        if Platform::current() == Platform::Portable {
+            log::warn!(
+                "this server runs without the system calls of Linux, which is meant for development: it cannot \
+                 measure its memory or set disk space aside, and every crash counts as a power loss"
+            );
         }
         serve(&Reloads::start(values)?)
     });

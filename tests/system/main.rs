@@ -2,7 +2,10 @@
 //!
 //! They share one executable because Cargo runs executables one after another, and these tests mostly wait for the
 //! servers' timers. Here their waits overlap, and `common` is compiled once.
+//!
+//! They need Linux, because they read `/proc` and inject faults into its system calls.
 
+#![cfg(target_os = "linux")]
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
@@ -33,6 +36,7 @@ mod lost_replies;
 mod managers;
 mod manual;
 mod network;
+mod portable;
 mod processes;
 mod redis;
 mod rights;

@@ -11,6 +11,7 @@ use crate::limits::{BACKUP_NICE, CHAIN_RUNS_MAX, CUTS_MAX};
 use crate::output::{Output, cells, joined, object};
 use gtstore_backup::{Base, Chain, Cut, Error, Gaps, Head, Nodes, Saving, Tail, Unread, Walk};
 use gtstore_client::Store;
+use gtstore_net::platform::Platform;
 use gtstore_net::whole_file;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Level, Table};
@@ -227,7 +228,7 @@ impl Job<'_> {
 /// because a priority cannot be raised again, and neither the next snapshot nor the prompt may be slow.
 fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     let lowered = || {
-        let _ = rustix::process::nice(BACKUP_NICE);
+        let _ = Platform::current().lower_thread_priority(BACKUP_NICE);
         work()
     };
     std::thread::scope(|scope| scope.spawn(lowered).join())

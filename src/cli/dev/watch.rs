@@ -5,7 +5,8 @@
 //! remaining servers and removes the directory.
 
 use super::process::{ask_to_stop, pid_of, signal};
-use rustix::process::{Signal, test_kill_process};
+use gtstore_net::platform::Platform;
+use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::io::{BufRead, Write};
 use std::os::unix::process::CommandExt;
@@ -89,14 +90,7 @@ pub(crate) fn watch() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Whether `pid` is still a server and has not been reused. A zombie has an empty command line.
+/// Whether `pid` is still a server and has not been reused.
 fn is_server(pid: u32) -> bool {
-    match std::fs::read(format!("/proc/{pid}/cmdline")) {
-        Ok(line) => line.starts_with(b"gtstore-"),
-        // If `/proc` exists, the error means that the process is gone. Without `/proc`, only test whether the id is in
-        // use.
-        Err(_) => {
-            !Path::new("/proc/self").exists() && pid_of(pid).is_some_and(|pid| test_kill_process(pid).is_ok())
-        }
-    }
+    pid_of(pid).is_some_and(|pid| Platform::current().runs_as(pid, "gtstore-"))
 }

@@ -315,8 +315,10 @@ mod tests {
         assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
         assert_eq!(fs::read(&file).unwrap(), b"new");
         assert!(matches!(begun(Path::new("/dev/null")), Target::Straight { .. }));
-        let full = begun(Path::new("/dev/full")).finish().unwrap_err();
-        assert!(full.text.starts_with("cannot write /dev/full: No space left"), "{full}");
+        if cfg!(target_os = "linux") {
+            let full = begun(Path::new("/dev/full")).finish().unwrap_err();
+            assert!(full.text.starts_with("cannot write /dev/full: No space left"), "{full}");
+        }
         let open = File::open(&file).unwrap();
         let fd = PathBuf::from(format!("/dev/fd/{}", open.as_raw_fd()));
         begun(&fd).finish().unwrap();

@@ -21,6 +21,8 @@
 //! The holder reports on a pipe: the starter's id, then its wait statuses. On a second pipe the supervisor tells the
 //! starter to go. Until then no process has blocked or ignored a signal, so the command inherits the caller's settings.
 
+#![cfg_attr(not(target_os = "linux"), allow(unused, reason = "elsewhere the command only refuses to run"))]
+
 mod descriptors;
 mod holder;
 #[cfg(target_os = "linux")]

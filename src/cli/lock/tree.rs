@@ -3,6 +3,7 @@
 //! A process group would miss every program that makes its own, such as `timeout`. This process adopts orphans
 //! instead, so that all that it has started stays below it. That needs Linux.
 
+use gtstore_net::platform::Platform;
 use rustix::process::{self, Pid, Signal, WaitOptions, getpid, kill_process};
 use signal_hook::consts::{SIGCHLD, SIGSTOP};
 use std::io;
@@ -25,7 +26,7 @@ pub(super) struct Tree {
 
 impl Tree {
     pub(super) fn adopt() -> io::Result<Self> {
-        if !cfg!(target_os = "linux") || parent_of(getpid()).is_none() {
+        if Platform::current() == Platform::Portable || parent_of(getpid()).is_none() {
             return Err(needs_linux());
         }
         #[cfg(target_os = "linux")]

@@ -7,7 +7,7 @@
 use super::{Store, StoreOptions};
 use crate::limits::{LOCK_LEASE_MS, LOCK_POLL_MS, LOCK_WATCHED_MS};
 use crate::{Action, Bytes, Condition, Error, ErrorKind, Provenance, Watch, WatchEvent, WatchFrom, Watched};
-use gtstore_net::{clock, random};
+use gtstore_net::{clock, platform, random};
 use gtstore_protocol::client::Intent;
 use gtstore_protocol::limits::REQUEST_TTL_MS;
 use gtstore_protocol::types::Instant;
@@ -163,9 +163,9 @@ impl Claim {
         let (timeout_ms, lease_ms) = (usual_ms.min(lease_ms / 2), u64::from(lease_ms));
         let options = StoreOptions { timeout_ms, r: 0, ..options.clone() };
         let store = Store::open_with(options, like.credentials.clone())?;
-        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_else(|_| "?".to_owned());
+        let host = platform::host_name();
         let unique = random::id().map_err(system)?;
-        let owner = format!("pid {} on {}, {unique:032x}", std::process::id(), host.trim());
+        let owner = format!("pid {} on {host}, {unique:032x}", std::process::id());
         Ok(Self { store, name: Bytes::copy_from_slice(name), owner: owner.into(), lease_ms })
     }
 

@@ -1,5 +1,6 @@
 //! Socket options and address resolution.
 
+use crate::platform::Platform;
 use gtstore_protocol::wire::hello::Role;
 use mio::net::TcpStream;
 use socket2::{SockRef, TcpKeepalive};
@@ -37,13 +38,9 @@ pub(super) fn tune(socket: &TcpStream, dialer: Option<Role>) {
     let socket = SockRef::from(socket);
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_AFTER).with_interval(KEEPALIVE_EVERY);
     let outcome = socket.set_tcp_nodelay(true).and_then(|()| socket.set_tcp_keepalive(&keepalive));
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    let outcome = outcome.and_then(|()| socket.set_tcp_user_timeout(Some(untaken_max)));
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    let outcome = outcome.and_then(|()| match dialer {
-        None => socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX),
-        Some(_) => Ok(()),
-    });
+    let unsent_bytes_max = dialer.is_none().then_some(UNSENT_BYTES_MAX);
+    let outcome =
+        outcome.and_then(|()| Platform::current().limit_sending(&socket, untaken_max, unsent_bytes_max));
     if let Err(error) = outcome {
         log::debug!("a socket option could not be set: {error}");
     }

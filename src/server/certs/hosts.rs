@@ -28,7 +28,7 @@ pub(super) fn own_hosts(wanted: &[String]) -> Vec<String> {
 
 /// This machine's own name; empty if it is not known.
 pub(crate) fn machine() -> String {
-    std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_lowercase()
+    gtstore_net::platform::host_name().to_lowercase()
 }
 
 /// The valid hosts, each once.

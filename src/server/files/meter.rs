@@ -171,7 +171,7 @@ impl Gauge for Meter {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
 

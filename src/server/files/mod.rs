@@ -6,7 +6,6 @@
 
 mod list;
 mod meter;
-mod mount;
 mod spare;
 
 pub(crate) use list::ListFile;
@@ -17,12 +16,12 @@ use crate::console::IN_USE;
 use crate::limits::SEGMENT_ROOM_BYTES;
 use bytes::Bytes;
 use gtstore_engine::{FileName, Storage, SyncPlan};
+use gtstore_net::platform::Platform;
 use meter::Meter;
-use rustix::fs::{Advice, FallocateFlags};
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
 use std::num::NonZeroU64;
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -59,16 +58,26 @@ fn make_directory(path: &Path) -> io::Result<()> {
         Some(parent) => parent.to_owned(),
         None => path.to_owned(),
     };
-    let missing = path.ancestors().take_while(|part| !part.as_os_str().is_empty() && !part.exists());
-    let changed: Vec<PathBuf> = missing.map(above).collect();
+    let missing: Vec<&Path> =
+        path.ancestors().take_while(|part| !part.as_os_str().is_empty() && !part.exists()).collect();
     DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)?;
-    changed.iter().try_for_each(|directory| match File::open(directory) {
+    let synced = missing.iter().copied().map(above).try_for_each(|directory| match File::open(&directory) {
         // A directory that may be written but not read can be synced only with its whole file system.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-            Ok(rustix::fs::syncfs(File::open(path)?)?)
+            Platform::current().sync_file_system(&File::open(path)?).map_err(|error| {
+                let name = directory.display();
+                io::Error::other(format!("{name} cannot be read, and so cannot be synced: {error}"))
+            })
         }
         opened => opened?.sync_all(),
-    })
+    });
+    if synced.is_err() {
+        // Otherwise the next start would find these directories, and take them for durable.
+        for directory in missing {
+            let _ = fs::remove_dir(directory);
+        }
+    }
+    synced
 }
 
 /// [`Storage`] over a directory.
@@ -128,7 +137,7 @@ impl Appended {
     /// system's journal.
     fn make_room(&mut self, length: u64) {
         let more = length.saturating_sub(self.length);
-        match rustix::fs::fallocate(&*self.file, FallocateFlags::empty(), self.length, more) {
+        match Platform::current().preallocate(&self.file, self.length, more) {
             Ok(()) => self.length = length,
             // Unsupported, or the disk is full: release any partial allocation.
             Err(_) => {
@@ -287,7 +296,7 @@ impl Files {
     /// A number that changes whenever the directory's file system is mounted anew; 0 if the kernel does not show that.
     #[must_use]
     pub fn mount_id(&self) -> u64 {
-        self.directory.metadata().map_or(0, |found| mount::id(Path::new("/sys"), found.dev()))
+        Platform::current().mount_id(&self.directory)
     }
 
     /// Runs a change that adds no data but still needs space on a copy-on-write file system. If the disk is full during
@@ -349,7 +358,7 @@ pub(super) fn forget_cached(file: &File, offset: u64, length: u64) {
     let end = offset.saturating_add(length).checked_next_multiple_of(CACHED_PIECE_BYTES_MAX);
     let offset = offset - offset % CACHED_PIECE_BYTES_MAX;
     let length = if length == 0 { 0 } else { end.map_or(0, |end| end - offset) };
-    if let Err(error) = rustix::fs::fadvise(file, offset, NonZeroU64::new(length), Advice::DontNeed) {
+    if let Err(error) = Platform::current().evict_cached(file, offset, NonZeroU64::new(length)) {
         log::debug!("a file cannot be dropped from the page cache: {error}");
     }
 }
@@ -357,7 +366,7 @@ pub(super) fn forget_cached(file: &File, offset: u64, length: u64) {
 /// Has the kernel begin to read a range into the page cache, without waiting for it.
 pub(super) fn expect(file: &File, offset: u64, length: u64) {
     if let Some(length) = NonZeroU64::new(length)
-        && let Err(error) = rustix::fs::fadvise(file, offset, Some(length), Advice::WillNeed)
+        && let Err(error) = Platform::current().read_ahead(file, offset, length)
     {
         log::debug!("a file cannot be read ahead: {error}");
     }
@@ -528,7 +537,7 @@ mod tests {
     fn a_segment_has_room_to_grow_which_is_given_back_when_it_is_let_go() {
         let temp = tempfile::tempdir().unwrap();
         let scratch = File::create(temp.path().join("scratch")).unwrap();
-        if let Err(error) = rustix::fs::fallocate(&scratch, FallocateFlags::empty(), 0, 1) {
+        if let Err(error) = Platform::current().preallocate(&scratch, 0, 1) {
             return tell_left_out(&format!("this file system makes no room: {error}"));
         }
         let mut files = Files::open(temp.path()).unwrap();
@@ -627,8 +636,7 @@ mod tests {
             (0..5).all(|_| {
                 fs::read(&path).unwrap();
                 forget_cached(&file, offset, length);
-                let (mut byte, flags) = ([0], rustix::io::ReadWriteFlags::NOWAIT);
-                rustix::io::preadv2(&file, &mut [io::IoSliceMut::new(&mut byte)], looked_at, flags).is_ok()
+                Platform::current().read_cached(&file, looked_at, &mut [0]).is_ok()
             })
         };
         if is_cached_after(0, 0, 0) {

@@ -3,7 +3,7 @@
 //! `statvfs` does not show most quotas, and on a copy-on-write file system even overwriting needs room. Space that is
 //! allocated in advance is the only reserve that holds on all of them.
 
-use rustix::fs::FallocateFlags;
+use gtstore_net::platform::Platform;
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -51,7 +51,7 @@ impl Spare {
         let step = (bytes / STEPS).max(STEP_BYTES_MIN);
         while self.bytes < bytes {
             let more = step.min(bytes - self.bytes);
-            rustix::fs::fallocate(&file, FallocateFlags::empty(), self.bytes, more)?;
+            Platform::current().preallocate(&file, self.bytes, more)?;
             // ZFS reports success, and allocates nothing.
             if allocated_bytes(&file.metadata()?) < self.bytes + more {
                 return Err(ErrorKind::Unsupported.into());

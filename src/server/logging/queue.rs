@@ -139,6 +139,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn a_line_that_cannot_be_written_is_counted() {
         let target = std::fs::File::options().write(true).open("/dev/full").unwrap();
         let queue = Queue::start("test", target, 4096, |_| {}).unwrap();

@@ -99,7 +99,7 @@ impl Server {
 }
 
 fn platform() -> String {
-    let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    let kernel = gtstore_net::platform::kernel_release();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    format!("{OS} {}, {ARCH}, {cores} cores", kernel.trim())
+    format!("{OS} {kernel}, {ARCH}, {cores} cores")
 }

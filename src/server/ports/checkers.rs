@@ -4,6 +4,7 @@ use crate::limits::{
     GUESSES_NICE, HASH_SHARING_BUDGET_BYTES, WRONG_PASSWORD_REST_MS_MAX, WRONG_PASSWORD_REST_TIMES,
 };
 use gtstore_access::{HashMemory, PasswordHash};
+use gtstore_net::platform::Platform;
 use gtstore_ports::auth::Checker;
 use gtstore_protocol::limits::access::PASSWORD_COST;
 use gtstore_protocol::memory::Budget;
@@ -91,9 +92,8 @@ impl Thread {
         let (hashed, hashes) = mpsc::channel();
         let name = if checker == Checker::Guesses { "guesses" } else { "passwords" };
         std::thread::Builder::new().name(name.to_owned()).spawn(move || {
-            // Only on Linux does `nice` apply to a single thread. Elsewhere it would slow down the whole process.
-            if checker == Checker::Guesses && cfg!(target_os = "linux") {
-                let _ = rustix::process::nice(GUESSES_NICE);
+            if checker == Checker::Guesses {
+                let _ = Platform::current().lower_thread_priority(GUESSES_NICE);
             }
             work(&asked, &answer, &hashed, &waker, &shared);
         })?;

@@ -22,13 +22,14 @@ use crate::limits::{
 };
 use bytes::Bytes;
 use gtstore_engine::{FileName, ReadDone, ReadFault, ReadRequest, Stretch, index_file};
+use gtstore_net::platform::Platform;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::memory::Budget;
 use open_files::OpenFiles;
-use rustix::io::{Errno, ReadWriteFlags};
+use rustix::io::Errno;
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{self, IoSliceMut};
+use std::io::{self, ErrorKind};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -178,10 +179,10 @@ impl Readers {
     /// Fills a buffer from the page cache; `None` if that lacks some of the bytes.
     fn fill_at_once(&mut self, file: &File, offset: u64, buffer: &mut [u8]) -> Option<()> {
         let length = buffer.len();
-        match rustix::io::preadv2(file, &mut [IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT) {
+        match Platform::current().read_cached(file, offset, buffer) {
             // Leave short reads to a reader thread, which finds the cause.
             Ok(count) => (count == length).then_some(()),
-            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => {
+            Err(error) if error.kind() == ErrorKind::Unsupported => {
                 log::debug!("the file system cannot read without waiting: every read is handed over");
                 self.can_read_at_once = false;
                 None
@@ -201,7 +202,7 @@ impl Drop for Readers {
 
 /// Lowers this thread's CPU and I/O priority.
 fn stand_back() {
-    if let Err(error) = rustix::process::nice(BACKGROUND_NICE) {
+    if let Err(error) = Platform::current().lower_thread_priority(BACKGROUND_NICE) {
         log::debug!("the background reader keeps its priority: {error}");
     }
 }

@@ -3,7 +3,6 @@
 use super::*;
 use gtstore_engine::{ReadId, Storage};
 use gtstore_net::sockets::Net;
-use rustix::fs::{CWD, Mode, mkfifoat};
 use std::fs::OpenOptions;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -61,7 +60,9 @@ impl Bench {
     }
 
     /// Creates a segment whose reads hang until it is opened for writing.
+    #[cfg(target_os = "linux")]
     fn hanging_segment(&self, segment: u64) -> std::path::PathBuf {
+        use rustix::fs::{CWD, Mode, mkfifoat};
         let path = self.dir.path().join(FileName::Segment(segment).to_text());
         mkfifoat(CWD, &path, Mode::RUSR | Mode::WUSR).unwrap();
         path
@@ -119,6 +120,7 @@ fn what_cannot_be_read_is_an_answer() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn values_overtake_work_in_the_background_and_each_other() {
     let mut bench = Bench::new();
     let path = bench.hanging_segment(7);

@@ -1,8 +1,8 @@
 //! Measures the process's memory for the node, and caps the buffers of connections by the node's budget.
 
 use crate::limits::{MEMORY_LOOK_BYTES_PER_MS, MEMORY_LOOK_MS};
-use crate::process;
 use crate::server::Server;
+use gtstore_net::platform::Platform;
 use gtstore_node::Node;
 use gtstore_protocol::memory::{Allowance, Pressure};
 use gtstore_protocol::types::Instant;
@@ -23,7 +23,8 @@ impl Meter {
         let (budget, (least_ms, most_ms)) = (node.budget(), MEMORY_LOOK_MS);
         let pause_ms = (budget.bytes / MEMORY_LOOK_BYTES_PER_MS).clamp(least_ms, most_ms);
         self.look_at = server.now.mono.after_ms(pause_ms);
-        let allowance = node.note_memory(process::anonymous_bytes(), server.net.buffer_bytes() as u64);
+        let resident_bytes = Platform::current().anonymous_bytes();
+        let allowance = node.note_memory(resident_bytes, server.net.buffer_bytes() as u64);
         server.net.set_budget(allowance);
         if node.memory_pressure() == Pressure::Last {
             server.net.end_slow_senders();

@@ -6,6 +6,7 @@ use crate::console::say;
 use crate::files::Files;
 use gtstore_engine::inspect::{Report, check, dump, values};
 use gtstore_engine::{FileName, Location, MergeRecord, Record, Recovered, Storage};
+use gtstore_net::platform::Platform;
 use gtstore_node::identity::Identity;
 use gtstore_node::{fence_fault, lives_fault};
 use gtstore_protocol::text::{human_bytes, json_bytes, quoted, write_json_line};
@@ -80,6 +81,11 @@ fn open(path: &Path) -> Result<Files, String> {
 
 /// Verifies the directory and prints a report. Returns whether it is intact.
 fn print_check(mut files: Files, path: &Path) -> Result<bool, String> {
+    if Platform::current() == Platform::Portable {
+        say(format_args!(
+            "note: on this system the check may read the page cache, and miss damage on the disk"
+        ));
+    }
     let unwritten =
         files.forget_cached().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     let mut report = check(&mut files).map_err(|error| error.to_string())?;

@@ -32,7 +32,7 @@ use crate::ledger::Ledger;
 use crate::options::{Settings, Until};
 use crate::stats::Stats;
 use crate::workload::{Op, Work, Workload};
-use gtstore_net::clock::Clock;
+use gtstore_net::clock::{Clock, process_cpu_us};
 use gtstore_net::random;
 use gtstore_net::sockets::Net;
 use gtstore_protocol::clock::HybridClock;
@@ -243,10 +243,10 @@ impl<'a> Load<'a> {
         self.is_reading_back = matches!(work, Work::ReadBack(_));
         self.messages.read_back(self.is_reading_back);
         self.workload.turn_to(work);
-        let cpu_us = own_cpu_us();
+        let cpu_us = process_cpu_us();
         let ending = self.turns()?;
         let now = self.clock.now().mono;
-        self.stats.end(now, own_cpu_us().saturating_sub(cpu_us));
+        self.stats.end(now, process_cpu_us().saturating_sub(cpu_us));
         Ok((std::mem::replace(&mut self.stats, Stats::new(now, None)?), ending))
     }
 
@@ -273,11 +273,4 @@ impl<'a> Load<'a> {
             }
         }
     }
-}
-
-/// CPU time of this single-threaded process; 0 if unavailable.
-fn own_cpu_us() -> u64 {
-    let text = std::fs::read_to_string("/proc/self/schedstat").unwrap_or_default();
-    let ran_ns = text.split_whitespace().next().and_then(|text| text.parse::<u64>().ok());
-    ran_ns.unwrap_or(0) / 1000
 }
