@@ -14,7 +14,7 @@ pub const OPS: usize = 1000;
 /// The commands that clients send in a run of [`Scenario::Redis`].
 pub const REDIS_OPS: usize = 400;
 
-/// A workload with its faults and its checks. `docs/testing.md` says what each demands.
+/// A workload with its faults and its checks. `gtstore-sim --help` says what each demands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Scenario {
     /// The seed decides whether the cluster has a strong keyspace, and whether clients run transactions.

@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout, reason = "a command line speaks to its user")]
 
 mod cluster;
+mod help;
 mod journal;
 mod mutants;
 mod scale;
@@ -11,9 +12,9 @@ mod shrink;
 mod staleness;
 mod sweep;
 
-use getopts::{Matches, Options};
+use getopts::Matches;
 use gtstore_protocol::mutant::{Mutant, Planted};
-use gtstore_server::args::{self, Program};
+use gtstore_server::args;
 use gtstore_server::console::say;
 use gtstore_sim::catches::name_of;
 use gtstore_sim::{
@@ -90,7 +91,7 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     gtstore_server::logging::start_unqueued("off");
-    let mut program = program();
+    let mut program = help::program();
     let matches = match program.parse(&args::of_process()) {
         Ok(matches) => matches,
         Err(code) => return code,
@@ -157,112 +158,6 @@ fn run(matches: &Matches) -> Result<bool, String> {
         asked if has("scale") => scale::run(&asked, &scale::sizes(matches)?),
         asked => cluster::sweep(&asked),
     })
-}
-
-fn program() -> Program {
-    let mut options = Options::new();
-    options.optopt("s", "seed", "replay one seed, and say all about it", "S");
-    options.optopt("", "seeds", "sweep a range of seeds, the end left out", "A..B");
-    options.optflag("", "strong", "give every run a strong keyspace (default: one seed in three)");
-    options.optflag("", "eventual", "give no run a strong keyspace");
-    options.optflag(
-        "",
-        "transactions",
-        "give every run transactions (default: half of those with a strong keyspace)",
-    );
-    options.optflag("", "no-transactions", "give no run transactions");
-    options.optflag("", "copies", "change N in mid-run; also with --redis, --backups, --watches or --erase");
-    options.optflag(
-        "",
-        "placement",
-        "gather and spread strong keyspaces in mid-run; also with those, or --copies",
-    );
-    options.optflag("", "redis", "run Redis commands under faults, and check their replies");
-    options.optflag(
-        "",
-        "flushes",
-        "strike each step of FLUSHDB with a fault, and write right after its reply",
-    );
-    options.optflag("", "prefixes", "list keys by prefix in sorted shards, between writes and under faults");
-    options.optflag(
-        "",
-        "troubles",
-        "run slow disks, far nodes, hot keys and clock steps, and demand answers",
-    );
-    options.optflag(
-        "",
-        "waiters",
-        "block Redis clients, and check how soon and in which order they are served",
-    );
-    options.optflag("", "caches", "let Redis clients cache keys under faults, and look for stale values");
-    options.optflag("", "large", "run deaths, rumours and wrong clocks where most peers have no link");
-    options.optflag("", "erase", "erase keys under faults, and search the disks for them");
-    options.optflag("", "upgrades", "take servers up a release and back under faults, and raise the level");
-    options.optflag("", "backups", "take backups under faults, check them, and restore the last");
-    options.optflag("", "watches", "watch keys under faults, and compare the events with the store");
-    options.optflag(
-        "",
-        "mirrors",
-        "mirror a keyspace under faults, check the copy after each write, and promote it",
-    );
-    options.optflag("", "channels", "publish and subscribe under faults, and look for gaps");
-    options.optflag("", "managers", "change, kill, wipe and restore one, three and five managers");
-    options.optflag("", "users", "add and drop users while the manager and the nodes crash");
-    options.optflag("", "rights", "let users ask over all three protocols while their rights change");
-    options.optflag("", "crash", "crash one storage engine, at every operation of its disk");
-    options.optflag("", "staleness", "measure how soon reads see a write (default seeds 0..40)");
-    options.optopt(
-        "",
-        "scale",
-        "measure clusters of these sizes, at rest and while they change",
-        "NODES,...",
-    );
-    options.optopt(
-        "",
-        "nodes",
-        "nodes at the start of each run, 5 to 100 (default: drawn, up to 7)",
-        "COUNT",
-    );
-    options.optopt("", "ops", "calls that clients make in each run (default 1000)", "COUNT");
-    options.optopt("", "threads", "runs side by side (default: one per core)", "COUNT");
-    options.optopt("", "mutant", "plant a bug, in a build with --features planted-bugs", "NAME");
-    options.optflag(
-        "",
-        "mutants",
-        "list the bugs that can be planted; with --seeds, the first that catches each",
-    );
-    options.optopt("", "log", "where the event log of a failing seed, or of --seed, goes", "FILE");
-    options.optopt("", "follow", "with --seed: print what happens to a key, a write or a request", "TEXT");
-    options.optopt("", "without", "leave out faults of these kinds", "KIND,...");
-    options.optopt("", "faults", "leave out all faults but these, by their places", "PLACE,...");
-    options.optflag("", "no-shrink", "do not look for fewer faults with which a seed still fails");
-    options.optflag("k", "keep-going", "do not stop at the first seed that fails");
-    Program {
-        name: "gtstore-sim",
-        summary: "runs simulated GTStore clusters: one seed, one run, the same every time.",
-        examples: &[
-            ("gtstore-sim --seeds 0..300", "300 runs; the first one that breaks a promise is told"),
-            (
-                "gtstore-sim --strong --seeds 0..300",
-                "each run with a strong keyspace, checked for linearizability",
-            ),
-            (
-                "gtstore-sim --transactions --seeds 0..300",
-                "each run with transactions, checked for serializability",
-            ),
-            (
-                "gtstore-sim --troubles --seeds 0..130",
-                "ten runs of each trouble, through which requests must succeed",
-            ),
-            ("gtstore-sim --crash --seeds 0..60", "about 100,000 crashes of one engine"),
-            ("gtstore-sim --mutants --seeds 0..200", "how soon each planted bug is caught"),
-            ("gtstore-sim --staleness", "reads that see a write t after it, for each R and W; checked"),
-            ("gtstore-sim --scale 30,300", "what is sent at rest, and for a join, a leave, a replacement"),
-            ("gtstore-sim --seed 7", "one run again, with all there is to say about it"),
-            ("gtstore-sim --seed 7 --follow key3", "each message about key3, and what was to come of it"),
-        ],
-        options,
-    }
 }
 
 fn asked(matches: &Matches) -> Result<Asked, String> {
