@@ -1,7 +1,8 @@
 //! The result of a health check, for `health`, `status`, `/v1/cluster/health`, `/metrics` and the web console.
 
+use super::causes::{Cause, Impact, causes};
 use super::diagnosis::{Diagnosis, MAJORITY_LOST, diagnose, repairs};
-use super::finding::{Finding, count_of, describe, listed, names, what_to_do};
+use super::finding::{Finding, count_of, describe, names};
 use super::json::{json_side, object};
 use super::names::Names;
 use super::refused;
@@ -14,7 +15,7 @@ use gtstore_protocol::types::{Health, NodeId};
 use gtstore_protocol::wire::RedisRefusal;
 use gtstore_protocol::wire::client::{ClusterStatus, InDoubt};
 use serde_json::{Map, Value};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Most prepared transactions that the report describes.
 const PREPARED_SHOWN: usize = 10;
@@ -52,6 +53,15 @@ impl State {
     }
 }
 
+/// How much a report says about each cause.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Detail {
+    /// The cause and its next step.
+    Causes,
+    /// Also every finding, with its advice.
+    Findings,
+}
+
 /// The findings of a survey, and the background work in progress.
 pub struct Checkup {
     /// The cluster status that the first server asked has reported. If that server is a manager and reports a node as
@@ -62,6 +72,10 @@ pub struct Checkup {
     /// The groups of nodes that hear each other: one, unless the cluster is partitioned.
     pub sides: Vec<Side>,
     pub best: Side,
+    /// For how many seconds each node that is down has been so, where that is known.
+    pub down_s: BTreeMap<NodeId, u64>,
+    causes: Vec<Cause>,
+    impact: Impact,
     /// Sector copies that await comparison or repair.
     repairs: u64,
     /// The prepared transactions, oldest first; `None` if they could not be listed.
@@ -103,7 +117,9 @@ impl Weakest {
 
 impl Checkup {
     pub fn of(survey: &Survey) -> Self {
-        let Diagnosis { findings, sides, best } = diagnose(survey);
+        let diagnosis = diagnose(survey);
+        let (causes, impact) = (causes(survey, &diagnosis), Impact::of(survey, &diagnosis));
+        let Diagnosis { findings, sides, best, down_s, .. } = diagnosis;
         let mut status = survey.status.clone();
         for row in status.nodes.iter_mut().filter(|row| survey.views.contains_key(&row.node)) {
             if survey.status.observer == MANAGER {
@@ -122,6 +138,9 @@ impl Checkup {
             findings,
             sides,
             best,
+            down_s,
+            causes,
+            impact,
             repairs: repairs(survey),
             prepared: survey.prepared.0.clone(),
             open,
@@ -156,22 +175,51 @@ impl Checkup {
         }
     }
 
-    /// The first line of a report: the state, and the effect.
-    pub fn headline(&self) -> String {
-        self.names.label_text(&self.numbered_headline())
-    }
-
-    fn numbered_headline(&self) -> String {
-        let stop = if self.state() == State::Healthy { '.' } else { ':' };
-        format!("{}{stop} {}", self.state().heading(), self.summary().0)
-    }
-
-    /// The findings that the headline leaves out, and what to do. Empty if the cluster is healthy.
-    pub fn causes(&self) -> String {
-        if self.findings.is_empty() {
-            return String::new();
+    /// The lines that a report begins with: the state with the most urgent cause, and then the effect on clients.
+    fn head(&self) -> String {
+        let heading = self.state().heading();
+        match self.causes.first() {
+            None => format!("{heading}. {}\n", self.all_is_well()),
+            Some(first) => format!("{heading}: {}.\n{}\n", first.wording.text, self.impact.text),
         }
-        format!("{}\n{}\n", self.names.label_text(&listed(self.summary().1)), what_to_do(&self.findings))
+    }
+
+    /// The state, the effect and every cause, without the steps.
+    pub fn overview(&self) -> String {
+        let others = self.causes.iter().skip(1).map(|cause| format!("Also: {}.\n", cause.wording.text));
+        self.names.label_text(&(self.head() + &others.collect::<String>()))
+    }
+
+    /// The head, and a paragraph for each cause that says what to do.
+    fn diagnosis(&self, detail: Detail) -> String {
+        let mut text = self.head();
+        for (at, Cause { wording, findings, consequences, .. }) in self.causes.iter().enumerate() {
+            text += "\n";
+            text.extend((at > 0).then(|| format!("Also: {}.\n", wording.text)));
+            text += &format!("Next step: {}\n", wording.next_step);
+            text.extend(wording.last_resort.iter().map(|step| format!("Last resort: {step}\n")));
+            if detail == Detail::Findings {
+                text += &(self.listed("Findings", findings) + &self.listed("Consequences", consequences));
+            }
+        }
+        let hidden: usize = self.causes.iter().map(|cause| cause.consequences.len()).sum();
+        if detail == Detail::Causes && hidden > 0 {
+            let hidden = count_of(hidden as u64, "consequence", "consequences");
+            text += &format!("\n'gtstore health --details' also lists {hidden}.\n");
+        }
+        // Each line by itself, so that a quote in one cannot keep the names out of the next.
+        text.split_inclusive('\n').map(|line| self.names.label_text(line)).collect()
+    }
+
+    /// The findings at these positions under a heading. Neighbours with the same advice are followed by it once.
+    fn listed(&self, heading: &str, positions: &[usize]) -> String {
+        let findings: Vec<&Finding> = positions.iter().map(|&at| &self.findings[at]).collect();
+        let mut text = if findings.is_empty() { String::new() } else { format!("{heading}:\n") };
+        for alike in findings.chunk_by(|one, next| one.advice == next.advice) {
+            text.extend(alike.iter().map(|finding| format!("  - {}\n", finding.text)));
+            text.extend(alike.first().map(|finding| format!("    {}\n", finding.advice)));
+        }
+        text
     }
 
     /// Clauses about moves, repairs and transactions in progress; empty if there are none.
@@ -202,17 +250,17 @@ impl Checkup {
         format!("All is well: {standing}{}{}.", weakest.unwrap_or_default(), self.going_on())
     }
 
-    pub fn report(&self) -> String {
+    pub fn report(&self, detail: Detail) -> String {
         let backup =
             self.backup_age_ms.map(|ms| format!("The last backup is {} old.\n", human_span(ms / 1000)));
-        // If the cluster is healthy, the headline already names these keyspaces.
+        // If the cluster is healthy, the first line already names these keyspaces.
         let weakest = self.weakest.as_ref().filter(|_| !self.findings.is_empty());
         let weakest = weakest.map(|weakest| format!("With all nodes up, {}.\n", weakest.clause()));
-        self.headline()
-            + "\n"
-            + &self.causes()
-            + &weakest.unwrap_or_default()
-            + &backup.unwrap_or_default()
+        let notes: String = weakest.into_iter().chain(backup).collect();
+        let gap = if notes.is_empty() || self.findings.is_empty() { "" } else { "\n" };
+        self.diagnosis(detail)
+            + gap
+            + &notes
             + &self.prepared_report()
             + &refused::report(&self.redis_refusals)
             + &self.open_report()
@@ -245,9 +293,12 @@ impl Checkup {
         format!("\nWaiting for a decision:\n  {}\n", lines.join("\n  "))
     }
 
-    /// The headline and all findings, with the nodes' numbers.
+    /// The state, the summary and all findings, with the nodes' numbers. Programs read it, so it is stable.
     pub fn one_line(&self) -> String {
-        self.summary().1.iter().fold(self.numbered_headline(), |line, finding| line + " | " + &finding.text)
+        let stop = if self.state() == State::Healthy { '.' } else { ':' };
+        let (summary, others) = self.summary();
+        let start = format!("{}{stop} {summary}", self.state().heading());
+        others.iter().fold(start, |line, finding| line + " | " + &finding.text)
     }
 
     /// One row per finding: kind, node, count and text.
@@ -260,13 +311,17 @@ impl Checkup {
         self.findings.iter().map(row).collect()
     }
 
-    /// The state, its summary and the findings.
+    /// The state, its summary, the findings and their causes.
     pub fn json_verdict(&self) -> Map<String, Value> {
         let mut json = object([
             ("well", self.findings.is_empty().into()),
             ("state", self.state().word().into()),
             ("summary", self.summary().0.into()),
             ("findings", self.findings.iter().map(Finding::json).collect()),
+            ("causes", self.causes.iter().map(|cause| cause.json(&self.names)).collect()),
+            ("impact", self.names.label_text(&self.impact.text).into()),
+            ("refused_percent", self.impact.refused_percent.into()),
+            ("short_percent", self.impact.short_percent.into()),
             ("sides", self.sides.iter().map(json_side).collect()),
         ]);
         self.names.add_to(&mut json, "findings", "node");

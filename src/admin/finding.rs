@@ -3,6 +3,7 @@
 //! The function in `diagnosis` that detects a problem also gives its text and its advice.
 
 use super::json::object;
+use super::service::Shares;
 use super::survey::MANAGER;
 use gtstore_protocol::text::{human_span, quoted};
 use gtstore_protocol::types::NodeId;
@@ -22,21 +23,51 @@ pub struct Finding {
     pub(super) text: String,
     /// What the operator can do about the problem.
     pub(super) advice: &'static str,
+    /// The one safe thing to do first. It is the whole advice, unless that has more in it.
+    pub(super) step: &'static str,
+    /// What to do if the step does not help. It cannot be undone.
+    pub(super) last_resort: Option<String>,
+    /// A shorter `text`, if that also tells the effect or the remedy.
+    pub(super) cause: Option<String>,
+    /// All servers that the finding is about or waits for. The manager is 0.
+    pub(super) servers: BTreeSet<NodeId>,
+    /// The keys that are refused because most of their copies were lost.
+    pub(super) lost: Shares,
 }
 
 impl Finding {
     pub(super) fn new(kind: &'static str, text: impl Into<String>, advice: &'static str) -> Self {
-        Self { kind, node: None, count: None, text: text.into(), advice }
+        Self {
+            kind,
+            node: None,
+            count: None,
+            text: text.into(),
+            advice,
+            step: advice,
+            last_resort: None,
+            cause: None,
+            servers: BTreeSet::new(),
+            lost: Shares::new(),
+        }
+    }
+
+    pub(super) fn with_step(self, step: &'static str) -> Self {
+        Self { step, ..self }
+    }
+
+    /// The problem in the fewest words.
+    pub(super) fn cause(&self) -> &str {
+        self.cause.as_deref().unwrap_or(&self.text)
     }
 
     /// Sets the node that the finding is about. For the manager, the node stays `None`.
     pub(super) fn about(self, node: NodeId) -> Self {
-        Self { node: (node != MANAGER).then_some(node), ..self }
+        Self { node: (node != MANAGER).then_some(node), servers: BTreeSet::from([node]), ..self }
     }
 
-    /// Sets the node that the finding is about, if `nodes` has exactly one.
+    /// Sets the nodes that the finding is about. `node` is set only if there is exactly one.
     pub(super) fn about_all(self, nodes: &BTreeSet<NodeId>) -> Self {
-        Self { node: nodes.first().copied().filter(|_| nodes.len() == 1), ..self }
+        Self { node: nodes.first().copied().filter(|_| nodes.len() == 1), servers: nodes.clone(), ..self }
     }
 
     pub(super) fn counting(self, count: u64) -> Self {

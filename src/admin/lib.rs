@@ -11,6 +11,7 @@
 //! | `survey`, `rounds` | which nodes are asked what, and how replies are read; the order of a health survey |
 //! | `sides`, `service` | the sides of a partition, and the keys that each refuses |
 //! | `diagnosis`, `finding`, `checkup` | problems with their text and advice; their common form; the health report |
+//! | `causes` | the findings grouped by cause, each with one next step; the share of keys affected |
 //! | `refused` | the Redis commands that limits have refused, in that report |
 //! | `outlook` | the verdict in a sentence, the nodes' states and who hears whom, for HTTP |
 //! | `access` | users, tokens and the records of certificates |
@@ -26,6 +27,7 @@
 
 pub mod access;
 pub mod activity;
+mod causes;
 mod certificates;
 pub mod checkup;
 pub mod diagnosis;

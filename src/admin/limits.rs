@@ -32,3 +32,6 @@ pub(crate) const SLOW_GATHERED: usize = 1000;
 pub(crate) const CROWDED_DISK_PERCENT: u64 = 70;
 /// The least share of a node's data, in percent, for which spreading a keyspace is advised. A smaller one frees little.
 pub(crate) const CROWDING_SHARE_PERCENT: u64 = 25;
+
+/// How many nodes a survey asks for how long an absent node has been silent. One would do, unless it has restarted.
+pub(crate) const WITNESSES_MAX: usize = 3;

@@ -2,6 +2,7 @@
 //!
 //! Every view of the web console shows these, so no two of them can disagree.
 
+use super::causes::sentence;
 use super::checkup::{Checkup, State};
 use super::diagnosis::{NodeState, node_states};
 use super::finding::{count_of, names};
@@ -91,11 +92,7 @@ fn verdict(survey: &Survey, checkup: &Checkup, states: &BTreeMap<NodeId, NodeSta
             text += &format!("; {}", state_clause(&nodes, state));
         }
     }
-    text = checkup.names.label_text(&text) + ".";
-    if let Some(initial) = text.get_mut(..1) {
-        initial.make_ascii_uppercase();
-    }
-    text
+    sentence(&checkup.names.label_text(&text))
 }
 
 /// A clause such as "nodes 1, 2 are down".
@@ -129,6 +126,7 @@ fn json_member(survey: &Survey, checkup: &Checkup, row: &NodeStatus, state: Node
         ("id", row.node.0.into()),
         ("name", checkup.names.of(row.node).into()),
         ("state", state.word().into()),
+        ("down_seconds", checkup.down_s.get(&row.node).copied().into()),
         ("membership", word(row.state).into()),
         ("weight", survey.table.as_ref().and_then(|table| Some(table.members.get(&row.node)?.weight)).into()),
         ("clock_offset_ms", report.and_then(|report| report.clock_offset_ms).into()),

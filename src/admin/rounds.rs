@@ -1,7 +1,8 @@
 //! The order of a health survey's questions.
 //!
 //! ```text
-//! roll call -> hints -> reports -> security -> the manager -> where unheard nodes dial -> prepared transactions
+//! roll call -> hints -> reports -> security -> how long absent nodes have been silent -> storage
+//!           -> the manager -> where unheard nodes dial -> prepared transactions
 //! ```
 
 use super::certificates::{find_shut_out, refused_by_us};
@@ -9,12 +10,12 @@ use super::survey::{
     self, Dial, MANAGER, Prepared, Question, REPLY_TIMEOUT_MS, Replies, RollCall, Roster, Survey, answered,
 };
 use crate::diagnosis::spreadable;
-use crate::limits::PREPARED_OVERDUE_MS;
+use crate::limits::{PREPARED_OVERDUE_MS, WITNESSES_MAX};
 use crate::procedure::Step;
 use gtstore_access::admin::Report;
 use gtstore_protocol::client::Outcome;
 use gtstore_protocol::ring::{Level, Table};
-use gtstore_protocol::types::{NodeId, SectorId};
+use gtstore_protocol::types::{NodeId, SectorId, WallMs};
 use gtstore_protocol::wire::client::{ClusterStatus, ProcessFigures, TransactionCall, TransactionReply, v1};
 use gtstore_protocol::wire::group::GroupView;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,13 +58,37 @@ fn ask_present(present: Roster, survey: Survey, listing: Listing) -> Step<Survey
     ask(present, survey::hints, move |present, hints| {
         ask(present, survey::self_report, move |present, reports| {
             ask(present, survey::security, move |present, security_statuses| {
-                ask_storage(
+                ask_silences(
                     present,
                     Survey { hints: successes(hints), reports, security_statuses, ..survey },
                     listing,
                 )
             })
         })
+    })
+}
+
+/// Asks a few nodes for how long they have not heard the nodes that did not answer. A node that has restarted counts
+/// from its own start, so the longest silence is taken.
+fn ask_silences(present: Roster, mut survey: Survey, listing: Listing) -> Step<Survey> {
+    let misses = |view: &ClusterStatus| {
+        view.nodes.iter().any(|row| !row.health.is_up() && !survey.views.contains_key(&row.node))
+    };
+    let witnesses = survey.views.iter().filter(|(_, view)| misses(view)).map(|(&node, _)| node);
+    let witnesses: BTreeSet<NodeId> = witnesses.take(WITNESSES_MAX).collect();
+    if witnesses.is_empty() {
+        return ask_storage(present, survey, listing);
+    }
+    let without_intervals = || survey::metrics(WallMs(u64::MAX));
+    ask(present.only(|node| witnesses.contains(&node)), without_intervals, move |_, replies| {
+        for &(node, silent_ms) in answered(&replies).flat_map(|(_, metrics)| &metrics.heard) {
+            // A node reports 0 for a peer that it does not watch.
+            if silent_ms > 0 && !survey.views.contains_key(&node) {
+                let longest = survey.silent_ms.entry(node).or_default();
+                *longest = silent_ms.max(*longest);
+            }
+        }
+        ask_storage(present, survey, listing)
     })
 }
 

@@ -35,7 +35,12 @@ pub struct Keys {
     /// The number of sectors in the table.
     pub of: usize,
     pub keyspaces: BTreeSet<String>,
+    /// How many of the sectors are affected in each of the keyspaces.
+    pub(super) shares: Shares,
 }
+
+/// For each affected keyspace, by its name, the number of sectors in which it is affected.
+pub(super) type Shares = BTreeMap<String, usize>;
 
 impl Side {
     /// The sectors in which ordinary requests are refused, summed over the kinds of refusal.
@@ -120,6 +125,7 @@ impl<'a> Judge<'a> {
         let all = [&mut side.no_majority, &mut side.unserved, &mut side.no_quorum, &mut side.unwritable];
         for (keys, sectors) in all.into_iter().zip(refused).filter(|(_, sectors)| !sectors.is_empty()) {
             keys.of = self.table.sectors.len();
+            keys.shares.extend(class.names.iter().map(|&name| (name.to_owned(), sectors.len())));
             keys.sectors.extend(sectors);
             keys.keyspaces.extend(class.names.iter().map(|&name| name.to_owned()));
         }

@@ -310,6 +310,8 @@ pub struct Survey {
     pub replaced: BTreeMap<NodeId, NodeId>,
     /// The hints that each node holds.
     pub hints: BTreeMap<NodeId, Vec<HintStatus>>,
+    /// For how many milliseconds each node that its peers miss has been silent, where that is known.
+    pub silent_ms: BTreeMap<NodeId, u32>,
     /// Each node's report on itself.
     pub reports: Replies<SelfReport>,
     /// What the nodes store. Only the owners of keyspaces that could be spread are asked.

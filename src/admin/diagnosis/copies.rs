@@ -21,7 +21,8 @@ pub(super) fn evicted((node, sectors): (NodeId, u16)) -> Finding {
     let text = format!("node {node} is evicted: its copies of {owned} are being rebuilt");
     let advice = "The copies of an evicted node are rebuilt automatically: 'gtstore cluster transfers' shows the \
                   progress.";
-    Finding::new("given_up", text, advice).about(node).counting(sectors.into())
+    let step = "Wait, and stop no node meanwhile. 'gtstore cluster transfers' shows the progress.";
+    Finding::new("given_up", text, advice).with_step(step).about(node).counting(sectors.into())
 }
 
 /// The sectors that have no copy on a live node, and those that have too few.
@@ -149,7 +150,9 @@ pub(super) fn damaged(row: &NodeStatus) -> Option<Finding> {
                   quarantine has another damaged copy, or no other copy. Save its data with 'gtstore-storage --dump \
                   DIR --keyspace NAME' and with export ('-r 1' reads a single copy), and import both, in this order, \
                   into a new cluster.";
-    (sectors > 0).then(|| Finding::new("damaged", text, advice).about(node).counting(sectors))
+    let step = "Keep all nodes up, because the other owners repair the damaged sectors. If a sector stays in \
+                quarantine, 'gtstore health --details' says how to save its data.";
+    (sectors > 0).then(|| Finding::new("damaged", text, advice).with_step(step).about(node).counting(sectors))
 }
 
 /// The finding about a node that is running anti-entropy after its own outage or a peer's.

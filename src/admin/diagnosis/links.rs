@@ -136,7 +136,11 @@ pub(super) fn manager(reply: &Result<ClusterStatus, String>) -> Option<Finding> 
         Err(why) => {
             let advice = "Start the manager again. Reads and writes go on without it; no node can join, and no \
                           keyspace be made.";
-            Some(Finding::new("manager", format!("the manager does not answer ({why})"), advice))
+            let step = "Start the manager again, or a majority of them if there are several. If they are running, \
+                        'gtstore health --details' says why they cannot be reached.";
+            let cause = "the manager does not answer";
+            let finding = Finding::new("manager", format!("{cause} ({why})"), advice).with_step(step);
+            Some(Finding { cause: Some(cause.to_owned()), ..finding })
         }
         Ok(status) => {
             let text = "the manager can change nothing: its disk is full or stalled";
@@ -161,7 +165,9 @@ pub(super) fn manager_cut_off(survey: &Survey, sights: &mut [Sight]) -> Option<F
     let advice = "Reads and writes go on without the manager; no node can join, and no keyspace be made. If this \
                   lasts, check the network between it and the nodes. If it has a new address, restart each node with \
                   that as '--manager'.";
-    Some(Finding::new("manager_cut_off", text, advice))
+    let step = "Check the network between the manager and the nodes. If the manager has a new address, restart each \
+                node with that as '--manager'.";
+    Some(Finding::new("manager_cut_off", text, advice).with_step(step))
 }
 
 fn dialed<'a>(dials: impl IntoIterator<Item = &'a Dial>, who: &str) -> String {
@@ -197,5 +203,6 @@ pub(super) fn too_far((node, report): (NodeId, &SelfReport)) -> Option<Finding> 
     );
     let advice = "Forwarded requests time out between nodes that are too far apart: bring them closer together. If \
                   they are close, look for a congested link or a machine that is overloaded.";
-    Some(Finding::new("distance", text, advice).about(node).counting(round_trip_ms.into()))
+    let step = "Look for a congested link or an overloaded machine. If there is none, move the nodes closer together.";
+    Some(Finding::new("distance", text, advice).with_step(step).about(node).counting(round_trip_ms.into()))
 }

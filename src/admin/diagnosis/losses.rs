@@ -20,16 +20,22 @@ pub(super) fn unaccepted(table: &Table) -> Option<Finding> {
         let Some(loss) = table.unaccepted_loss(id) else { continue };
         keys.keyspaces.insert(keyspace.name.clone());
         keys.sectors.extend(loss.copies.sectors.iter());
+        keys.shares.insert(keyspace.name.clone(), loss.copies.sectors.iter().count());
         nodes.extend(loss.copies.nodes());
         epoch = epoch.max(loss.epoch);
     }
     let all = Vec::from_iter(keys.keyspaces.iter().map(String::as_str)).join(" ");
-    let remedy =
-        format!("to go on with what is left, run 'gtstore keyspace accept-loss {all} --epoch {epoch}'");
+    let command = format!("gtstore keyspace accept-loss {all} --epoch {epoch}");
     let advice = "Keys that have lost most of their copies may lack acknowledged writes, and parts of transactions. \
                   They stay refused until you accept the loss, which changes no data. Stop the programs that must not \
                   see that state first, or restore a backup instead. Until then 'get --local' reads one copy.";
-    finding(&keys, &nodes, &remedy, advice)
+    let step = "Decide whether to restore a backup, because acknowledged writes may be missing. 'gtstore get --local' \
+                reads what is left of a key.";
+    let last_resort = format!(
+        "To go on with what is left, stop the programs that must not see older values, and run '{command}'."
+    );
+    let found = finding(&keys, &nodes, &format!("to go on with what is left, run '{command}'"), advice)?;
+    Some(Finding { last_resort: Some(last_resort), ..found.with_step(step) })
 }
 
 /// The finding about sectors that have lost most of their copies while no manager answers. Only a manager can record a
@@ -50,6 +56,7 @@ pub(super) fn unrecorded(survey: &Survey) -> Option<Finding> {
             if is_new && table.has_lost_majority((id, sector), lacks) {
                 keys.keyspaces.insert(keyspace.name.clone());
                 keys.sectors.insert(sector);
+                *keys.shares.entry(keyspace.name.clone()).or_default() += 1;
                 nodes.extend(table.holders_of((id, sector)).filter(|&it| lacks(it)));
             }
         }
@@ -66,6 +73,10 @@ fn finding(keys: &Keys, nodes: &BTreeSet<NodeId>, remedy: &str, advice: &'static
         keys.share(),
         names(nodes)
     );
-    (!keys.sectors.is_empty())
-        .then(|| Finding::new(MAJORITY_LOST, text, advice).counting(keys.sectors.len() as u64))
+    (!keys.sectors.is_empty()).then(|| Finding {
+        cause: Some(format!("most copies of some strong keys were lost, at {}", names(nodes))),
+        servers: nodes.clone(),
+        lost: keys.shares.clone(),
+        ..Finding::new(MAJORITY_LOST, text, advice).counting(keys.sectors.len() as u64)
+    })
 }

@@ -15,7 +15,10 @@ pub(super) fn stalled_disk((node, report): (NodeId, &SelfReport)) -> Option<Find
     let text = format!("the disk of node {node} is stalled: no sync has finished for {span}");
     let advice = "A node whose disk is stalled stores no copies, so stop no other node. Check its disk and the \
                   kernel's log. It goes on by itself when the disk does.";
-    (stall_ms > 0).then(|| Finding::new("disk_stalled", text, advice).about(node).counting(stall_ms))
+    let step =
+        "Check the disk and the kernel's log, and stop no other node. The node goes on when its disk does.";
+    let finding = Finding::new("disk_stalled", text, advice).with_step(step);
+    (stall_ms > 0).then(|| finding.about(node).counting(stall_ms))
 }
 
 /// A live node's disk is below its reserve, or full.
@@ -27,7 +30,17 @@ pub(super) fn no_room((&node, &room): (&NodeId, &Room)) -> Finding {
     };
     let advice = "A node whose disk is full: free some space there, or add a node. If there is space, its log says \
                   which limit it has met. Writes are taken again without a restart; reads go on.";
-    Finding::new("disk", text, advice).about(node)
+    let finding = Finding::new("disk", text, advice).about(node);
+    if room == Room::Full {
+        return finding.with_step(
+            "Free some disk space. If there is enough, the node's log says which limit it has met.",
+        );
+    }
+    let cause = Some(format!("node {node} refuses puts, because its disk is almost full"));
+    Finding {
+        cause,
+        ..finding.with_step("Free some disk space, or add a node. Puts then resume without a restart.")
+    }
 }
 
 /// A node is close to its memory budget, or has reached it. The count is the bytes in use.
@@ -43,7 +56,8 @@ pub(super) fn memory((node, report): (NodeId, &SelfReport)) -> Option<Finding> {
         format!("node {node} {state}: it uses {used} ({keys} for keys), and may use {max} of its {budget}");
     let advice = "A node that lacks memory: delete keys, give it more memory, or add a node. Deleted keys of eventual \
                   keyspaces free theirs after --reap-after. Reads and deletes go on.";
-    Some(Finding::new(kind, text, advice).about(node).counting(memory.used_bytes))
+    let step = "Give the node more memory, add a node, or delete keys.";
+    Some(Finding::new(kind, text, advice).with_step(step).about(node).counting(memory.used_bytes))
 }
 
 pub(super) fn overloaded(row: &NodeStatus) -> Option<Finding> {
@@ -52,7 +66,10 @@ pub(super) fn overloaded(row: &NodeStatus) -> Option<Finding> {
     let advice = "Nodes that cannot keep up refuse requests that have waited too long, without applying them: reduce \
                   the load, or add nodes. If only one node is overloaded, 'gtstore ring --heat' shows the busiest \
                   sectors.";
-    (refused > 0).then(|| Finding::new("overloaded", text, advice).about(node).counting(refused))
+    let step =
+        "Reduce the load, or add nodes. 'gtstore ring --heat' shows whether a few sectors get most of it.";
+    (refused > 0)
+        .then(|| Finding::new("overloaded", text, advice).with_step(step).about(node).counting(refused))
 }
 
 /// The findings about clocks that are far from the cluster's time, the manager's last. Each count is the offset in

@@ -34,13 +34,17 @@ pub(super) fn findings(survey: &Survey) -> impl Iterator<Item = Finding> {
     let acting = match &survey.manager {
         Some(Err(_)) if count > 1 && group.acting().is_none() => {
             let text = format!("no manager acts: {} of {count} can vote", group.voters());
-            Some(Finding::new("manager", text, NONE_ACTS))
+            let cause = Some(format!("{text}, which is no majority")).filter(|_| group.voters() * 2 <= count);
+            Some(Finding { cause, ..Finding::new("manager", text, NONE_ACTS) })
         }
         manager => manager.as_ref().and_then(links::manager),
     };
     let absent = |ManagerView { addr, state, why, .. }: &ManagerView| {
-        let text = format!("the manager at {addr} is {}: {why}", state.name());
-        (!state.votes()).then(|| Finding::new("standby", text, ONE_LESS))
+        let cause = format!("the manager at {addr} is {}", state.name());
+        let step = "Start each manager that is down again, with --join if its directory is empty. If it is running, \
+                    'gtstore cluster managers' says why it does not vote.";
+        let finding = Finding::new("standby", format!("{cause}: {why}"), ONE_LESS).with_step(step);
+        (!state.votes()).then_some(Finding { cause: Some(cause), ..finding })
     };
     acting.into_iter().chain(group.managers.iter().filter_map(absent))
 }

@@ -22,7 +22,7 @@ mod placement;
 mod refusals;
 mod states;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub(super) use losses::MAJORITY_LOST;
 pub use machines::manager_clock_offset_ms;
@@ -49,6 +49,10 @@ pub(crate) struct Diagnosis {
     /// The side that refuses the fewest keys. It stands for the cluster, because clients leave a node that cannot serve
     /// them.
     pub(crate) best: Side,
+    /// The nodes that some server reaches.
+    pub(crate) up: BTreeSet<NodeId>,
+    /// For how many seconds each of the other nodes has been down, where that is known.
+    pub(crate) down_s: BTreeMap<NodeId, u64>,
 }
 
 pub(crate) fn diagnose(survey: &Survey) -> Diagnosis {
@@ -110,7 +114,9 @@ pub(crate) fn diagnose(survey: &Survey) -> Diagnosis {
     findings.extend(machines::clocks(reports));
     findings.extend(certificates::at_risk(survey));
     findings.extend(survey.table.iter().filter_map(hosts::shared));
-    Diagnosis { findings, sides, best }
+    let down = survey.silent_ms.iter().filter(|(node, _)| !up.contains(node));
+    let down_s = down.map(|(&node, &silent_ms)| (node, u64::from(silent_ms / 1000))).collect();
+    Diagnosis { findings, sides, best, up, down_s }
 }
 
 /// Lists the damaged logs that one server's status shows, and what to do about them; `None` if there are none.

@@ -118,7 +118,9 @@ pub(super) fn learners(survey: &Survey, sides: &[Side]) -> Option<Finding> {
     );
     let advice = "A node that may have lost writes votes again once all owners of a key are up. Start those that are \
                   down. If one is lost for good, its last writes may be too: see 'gtstore help cluster replace'.";
-    (!nodes.is_empty()).then(|| Finding::new("learners", text, advice).about_all(&nodes))
+    let step =
+        "Bring the absent owners back. A node that may have lost writes votes again once all owners are up.";
+    (!nodes.is_empty()).then(|| Finding::new("learners", text, advice).with_step(step).about_all(&nodes))
 }
 
 /// The prepared transactions that have waited too long for their decision.
@@ -134,7 +136,9 @@ pub(super) fn in_doubt(survey: &Survey) -> Option<Finding> {
     let advice = "A prepared transaction refuses writes to its keys until it is decided. Find out what the program \
                   that prepared it has decided, and run 'gtstore tx commit ID' or 'gtstore tx abort ID'. 'gtstore tx \
                   list' shows them all.";
-    Some(Finding::new("in_doubt", text, advice).counting(overdue))
+    let step = "Find out what the program that prepared it has decided, and then run 'gtstore tx commit ID' or \
+                'gtstore tx abort ID'. Until then, writes to its keys are refused.";
+    Some(Finding::new("in_doubt", text, advice).with_step(step).counting(overdue))
 }
 
 impl Keys {

@@ -12,7 +12,7 @@ use gtstore_protocol::wire::client::{HintStatus, InDoubt, TransactionId};
 use gtstore_protocol::wire::{Backlog, Condition, KeyspaceUse, SelfReport, StorageUse, Vitals};
 
 /// A cluster status in which nodes 1, 2 and so on have these healths.
-fn status(healths: &[Health]) -> ClusterStatus {
+pub(crate) fn status(healths: &[Health]) -> ClusterStatus {
     let row = |(id, &health): (u32, &Health)| NodeStatus {
         node: NodeId(id),
         addr: format!("n{id}:1"),
@@ -27,7 +27,7 @@ fn status(healths: &[Health]) -> ClusterStatus {
     ClusterStatus { serving: true, n: 2, nodes, ..ClusterStatus::default() }
 }
 
-fn survey(seen: &[(u32, &[Health])]) -> Survey {
+pub(crate) fn survey(seen: &[(u32, &[Health])]) -> Survey {
     let seen: BTreeMap<_, _> = seen.iter().map(|&(id, healths)| (NodeId(id), status(healths))).collect();
     Survey { status: seen.values().next().cloned().unwrap_or_default(), views: seen, ..Survey::default() }
 }
@@ -41,7 +41,7 @@ fn texts(survey: &Survey) -> Vec<String> {
 }
 
 /// A table with these owners of each sector, and the strong keyspace `locks` with `strong` copies unless that is 0.
-fn table(owners: &[&[u32]], strong: u8) -> Option<Table> {
+pub(crate) fn table(owners: &[&[u32]], strong: u8) -> Option<Table> {
     let sector = |nodes: &&[u32]| Sector {
         conf_epoch: Epoch(1),
         slots: nodes.iter().map(|&node| Slot::Settled(NodeId(node))).collect(),
@@ -53,16 +53,18 @@ fn table(owners: &[&[u32]], strong: u8) -> Option<Table> {
     Some(table)
 }
 
+/// The state and the summary, as `health --watch -o plain` begins, but with the nodes' names.
 fn headline(survey: &Survey) -> String {
-    Checkup::of(survey).headline()
+    let checkup = Checkup::of(survey);
+    checkup.names.label_text(checkup.one_line().split(" | ").next().unwrap())
 }
 
-fn tell(survey: &mut Survey, node: u32, condition: Condition) {
+pub(crate) fn tell(survey: &mut Survey, node: u32, condition: Condition) {
     survey.reports.insert(NodeId(node), Ok(SelfReport { condition, ..SelfReport::default() }));
 }
 
-const UP: Health = Health::Up;
-const DOWN: Health = Health::Down;
+pub(crate) const UP: Health = Health::Up;
+pub(crate) const DOWN: Health = Health::Down;
 
 #[test]
 fn where_everybody_is_up_to_everybody_there_is_nothing_to_say() {

@@ -1,4 +1,4 @@
-//! `health`: lists the cluster's problems.
+//! `health`: says what is wrong with the cluster, and what to do next.
 //!
 //! Asks every node, since their views may differ. [`diagnosis`](gtstore_admin::diagnosis) interprets the
 //! replies.
@@ -7,9 +7,9 @@ use super::driver::Driver;
 use crate::exit::{CommandResult, Exit, Failure};
 use crate::interrupt;
 use crate::options::Format;
-use crate::output::{Output, object};
+use crate::output::{Output, joined, object};
 use crate::screen::{CLEAR, Screen, Style};
-use gtstore_admin::checkup::{Checkup, State};
+use gtstore_admin::checkup::{Checkup, Detail, State};
 use gtstore_admin::procedure::Contact;
 use gtstore_admin::rounds::{self, Listing};
 use gtstore_admin::survey::Survey;
@@ -20,14 +20,14 @@ use std::time::{Duration, Instant};
 
 const REFRESH: Duration = Duration::from_secs(1);
 
-pub(crate) fn health(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
+pub(crate) fn health(store: &mut Store, out: &mut Output<'_>, detail: Detail) -> CommandResult {
     let found = Checkup::of(&ask(store, Listing::Always)?);
-    out.report(&coloured(&found, &found.report()), &found.rows(), found.json())?;
+    out.report(&coloured(&found, &found.report(detail)), &found.rows(), found.json())?;
     if found.state() == State::Healthy { Ok(()) } else { Err(Failure::new(Exit::NotWell, "")) }
 }
 
 /// `health --watch`: runs until it is interrupted or its output is closed.
-pub(crate) fn watch(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
+pub(crate) fn watch(store: &mut Store, out: &mut Output<'_>, detail: Detail) -> CommandResult {
     let redraws = out.format == Format::Table && Screen::stdout().redraws;
     loop {
         let began = Instant::now();
@@ -38,9 +38,12 @@ pub(crate) fn watch(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
         match (&seen, out.format) {
             (Ok(found), Format::Json) => out.json(found.json())?,
             (Ok(found), Format::Table) if redraws => {
-                write!(out, "{CLEAR}{}", coloured(found, &found.report()))?;
+                write!(out, "{CLEAR}{}", coloured(found, &found.report(detail)))?;
             }
-            (Ok(found), Format::Table) => writeln!(out, "{}", found.names.label_text(&found.one_line()))?,
+            (Ok(found), Format::Table) if detail == Detail::Findings => {
+                writeln!(out, "{}", found.names.label_text(&found.one_line()))?;
+            }
+            (Ok(found), Format::Table) => writeln!(out, "{}", joined(found.overview().lines(), " "))?,
             (Ok(found), Format::Plain) => writeln!(out, "{}", found.one_line())?,
             (Err(failure), Format::Json) => {
                 out.json(object([("well", Value::Null), ("error", failure.text.clone().into())]))?;

@@ -7,7 +7,7 @@ use crate::ask::{ask_each, ask_one};
 use crate::exit::CommandResult;
 use crate::options::Format;
 use crate::output::{Output, cell, plain, table, table_sparing};
-use gtstore_admin::checkup::Checkup;
+use gtstore_admin::checkup::{Checkup, State};
 use gtstore_admin::diagnosis::manager_clock_offset_ms;
 use gtstore_admin::json::{json_process, json_status};
 use gtstore_admin::names::Names;
@@ -18,12 +18,13 @@ use gtstore_admin::survey::{self, Replies, Roster, Survey};
 use gtstore_admin::usage::{json_disk, json_keyspaces};
 use gtstore_client::{Store, Target};
 use gtstore_protocol::ring::MemberState;
-use gtstore_protocol::text::{counted, escaped, human_bytes};
+use gtstore_protocol::text::{counted, escaped, human_bytes, human_span};
 use gtstore_protocol::types::{NodeId, Room};
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
 use gtstore_protocol::wire::hello::Server;
 use gtstore_protocol::wire::{SelfReport, StorageUse, Vitals};
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 use std::io::Write;
 
 /// The columns without `--wide`.
@@ -43,13 +44,6 @@ const HEADINGS: [&str; 12] = [
     "Working on",
     "Epoch",
     "Incarnation",
-];
-
-/// Explanations of the columns whose headings are not self-explanatory.
-const LEGEND: [(&str, &str); 3] = [
-    ("First in", "sectors whose requests it is the first choice to coordinate"),
-    ("Working on", "requests in flight"),
-    ("Incarnation", "rises at each start, and when it drops sectors that have moved"),
 ];
 
 /// The index of the column of names, which is shown if some node has a name.
@@ -130,16 +124,21 @@ pub(super) fn print(
             out.json(line)?;
         }
         Format::Table => {
-            writeln!(out, "{}\n{}", coloured(&found, &found.headline()), found.causes())?;
+            out.text(&coloured(&found, &found.overview()))?;
+            if found.state() != State::Healthy {
+                writeln!(out, "'gtstore health' says what to do.")?;
+            }
             let versions = Versions::ask(store, survey)?;
-            out.text(&found.names.label_text(&status_head(status, &versions)))?;
             if is_wide {
+                write!(out, "\n{}", found.names.label_text(&status_head(status, &versions)))?;
                 let used = ask_storage(store, status, reports);
                 let table = status_table(status, &found.names, reports, &versions, &used);
-                let letters = standing::LETTERS.replace("; ", "\n       ");
-                write!(out, "{letters}\n{}\n{table}", legend(&table))?;
+                write!(out, "\n{table}\n'gtstore help status' explains the states and columns.\n")?;
             } else {
-                write!(out, "\n{}", brief_table(status, &found.names))?;
+                write!(out, "\n{}", brief_table(status, &found.names, &found.down_s))?;
+                if versions.is_upgrading() {
+                    write!(out, "\n{}", versions.line())?;
+                }
             }
             for table in survey.table.iter().filter(|table| table.is_redistributing()) {
                 let changes = table.keyspaces.iter().filter_map(|(&id, keyspace)| {
@@ -238,28 +237,26 @@ fn status_head(status: &ClusterStatus, versions: &Versions) -> String {
     )
 }
 
-fn brief_table(status: &ClusterStatus, names: &Names) -> String {
+fn brief_table(status: &ClusterStatus, names: &Names, down_s: &BTreeMap<NodeId, u64>) -> String {
     let row = |node: &NodeStatus| {
         let known = Known::of(node, status.observer);
+        let health = match down_s.get(&node.node) {
+            Some(&seconds) => format!("down for {}", human_span(seconds)),
+            None => node.health.to_string(),
+        };
         let state = match node.state {
-            MemberState::Normal => node.health.to_string(),
+            MemberState::Normal => health,
             state @ (MemberState::Joining
             | MemberState::Leaving
             | MemberState::Left
             | MemberState::Waiting
             | MemberState::Lost
-            | MemberState::Removed) => format!("{}, {state}", node.health),
+            | MemberState::Removed) => format!("{health}, {state}"),
         };
         let (sectors, data) = (node.sectors.0.to_string(), cell(known.bytes.map(human_bytes)));
         vec![names.label(node.node), state, node.addr.clone(), sectors, cell(known.keys), data]
     };
     table(&BRIEF, &[3, 4, 5], status.nodes.iter().map(row).collect())
-}
-
-/// A line for each column of [`LEGEND`] that the table had room for.
-fn legend(table: &str) -> String {
-    let shown = LEGEND.iter().filter(|(heading, _)| table.contains(heading));
-    shown.map(|(heading, meaning)| format!("{heading}: {meaning}\n")).collect()
 }
 
 fn status_table(
@@ -357,15 +354,12 @@ mod tests {
     fn the_brief_table_names_a_node_and_says_its_state_in_words() {
         let nodes = vec![NodeStatus { state: MemberState::Leaving, ..node(true, 1) }];
         let status = ClusterStatus { nodes, ..ClusterStatus::default() };
-        let text = brief_table(&status, &Names::new(&[], &status));
-        let words: Vec<&str> = text.split_whitespace().collect();
-        assert_eq!(words.join(" "), "Node State Address Sectors Keys Data n2-1 up, leaving n2:1 4 5 7 B");
-    }
-
-    #[test]
-    fn the_legend_explains_the_columns_that_are_shown_and_no_others() {
-        assert_eq!(legend(&HEADINGS.join("  ")).lines().count(), LEGEND.len());
-        assert_eq!(legend("State  Node  Working on"), "Working on: requests in flight\n");
+        let words = |down_s| {
+            let text = brief_table(&status, &Names::new(&[], &status), &down_s);
+            text.split_whitespace().collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(words([].into()), "Node State Address Sectors Keys Data n2-1 up, leaving n2:1 4 5 7 B");
+        assert!(words([(NodeId(2), 90)].into()).contains("n2-1 down for 1 min 30 s, leaving n2:1"));
     }
 
     #[test]

@@ -49,12 +49,19 @@ impl Versions {
         self.distinct().len() > 1
     }
 
+    /// Whether the servers' versions differ, or allow a higher level than the cluster has.
+    pub(super) fn is_upgrading(&self) -> bool {
+        self.differ() || self.0.iter().any(|(_, release)| Some(release.level_max.0) > self.level())
+    }
+
     /// A line on the versions and the level, for people; empty if no server has answered.
     pub(super) fn line(&self) -> String {
         let Some(level) = self.level() else { return String::new() };
-        let is_unfinished = self.differ() || self.0.iter().any(|(_, release)| release.level_max.0 > level);
-        let hint =
-            if is_unfinished { "; an upgrade is unfinished: see 'gtstore cluster upgrade'" } else { "" };
+        let hint = if self.is_upgrading() {
+            "; an upgrade is unfinished: see 'gtstore cluster upgrade'"
+        } else {
+            ""
+        };
         format!("Version {}, level {level}{hint}\n", joined(self.distinct(), " and "))
     }
 

@@ -6,6 +6,7 @@ use crate::cluster::ready::{self, NODE_HTTP_PORT};
 use crate::cluster::{dump, health, heat, hints, repair, ring, status};
 use crate::execute::{Command, Contact, Prints};
 use crate::exit::Failure;
+use gtstore_admin::checkup::Detail;
 use gtstore_protocol::limits::KEY_BYTES_MAX;
 use gtstore_server::args::with_default_port;
 
@@ -33,9 +34,9 @@ pub(super) const COMMANDS: &[Spec] = &[
     },
     Spec {
         name: "health",
-        usage: "[--watch]",
-        summary: "check the cluster and list its problems",
-        options: &[flag("watch")],
+        usage: "[--details]",
+        summary: "say what is wrong, and what to do next",
+        options: &[flag("details"), flag("watch")],
         parse: health,
         help: HEALTH_HELP,
     },
@@ -87,9 +88,16 @@ pub(super) const COMMANDS: &[Spec] = &[
 
 fn health(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.none()?;
+    let detail = if given.has("details") { Detail::Findings } else { Detail::Causes };
     Ok(match given.has("watch") {
-        true => Command { contact: Contact::Never, ..Command::report(health::watch) },
-        false => Command { prints: Prints::Verdict, ..Command::report(health::health) },
+        true => Command {
+            contact: Contact::Never,
+            ..Command::report(move |store, out| health::watch(store, out, detail))
+        },
+        false => Command {
+            prints: Prints::Verdict,
+            ..Command::report(move |store, out| health::health(store, out, detail))
+        },
     })
 }
 
@@ -129,21 +137,29 @@ fn dump(given: &Arguments<'_>) -> Result<Command, Failure> {
 const STATUS_HELP: &str = "\
 gtstore status [--wide]
 
-First what 'gtstore health' says ('health' in json); the exit code is 0 whatever that is.
-Then one row per node: its name, its state and address, and the sectors, keys and data it holds.
+Prints the state of the cluster as 'gtstore health' does, but always exits with 0. Then it prints
+one row per node: its name, state and address, and the sectors, keys and data that it holds.
 A node that has no name of its own is shown by its number.
 
---wide adds the other columns, and shows the state as two letters. The first is its health
-as the contacted server sees it (U up;
-S suspected: silent for a moment; C cut off: others hear it; D down: nobody does), the second
-its standing: N normal; J joining, being given its first sectors; L leaving, handing over all
-it has; W waiting, owning nothing until 'cluster join', as a node that is started with --manual
-does; G evicted, its copies being rebuilt on other nodes, and not let in again. A node that
-has left is no longer shown.
-'First in' counts the sectors whose preferred coordinator it is, 'Working on' its requests in
-flight. 'Incarnation' rises at each start, and whenever it has dropped sectors, so it does not
-count restarts. 'Keys' are those that can be read. Keys and data are as each node last reported them,
-up to half a second ago, and include sectors that have moved away until it drops them.
+  --wide   add the cluster's id and version, and all other columns
+
+The state begins with the node's health, as the contacted server sees it. --wide shows a letter.
+  U  up
+  S  suspected: it has been silent for a moment
+  C  cut off: only other servers hear it
+  D  down: no server hears it
+
+Its membership follows, unless that is normal (N). A node that has left is no longer shown.
+  J  joining: it is being given its first sectors
+  L  leaving: it is handing over all that it has
+  W  waiting: it was started with --manual, and owns nothing until 'cluster join'
+  G  evicted: its copies are being rebuilt on other nodes, and it cannot rejoin
+
+'Keys' counts the keys that can be read. Keys and data are as each node last reported them, up to
+half a second ago, and include sectors that have moved away until the node drops them.
+'First in' counts the sectors for which the node is the preferred coordinator, and 'Working on'
+its requests in flight. 'Incarnation' rises at each start, and also whenever the node has dropped
+sectors, so it does not count restarts.
 
 With --wide, these columns are there only when a node has something to say in them:
   Dead keys   deleted and expired keys, which it holds until they are reaped
@@ -187,20 +203,25 @@ all sectors with any load.
 ";
 
 const HEALTH_HELP: &str = "\
-gtstore health [--watch]
+gtstore health [--details] [--watch]
 
-Asks every node, and the manager, also one that the nodes alone know of. The first line is the
-effect on clients:
+Asks every node and the manager, and says what is wrong. The first word is the state:
   Healthy      all is well (exit code 0)
-  Degraded     something is wrong, and all keys are served (7)
-  Unavailable  some keys are refused: which, and why (7)
-The causes follow: a split cluster; nodes that are suspected, cut off or down, and to whom; nodes
-that do not vote because they may have lost writes; disks that are full, stalled or damaged;
-sectors that lack copies; hints; dead keys that pile up; overload; wrong clocks. Then comes what
-to do about them. When nobody answers at all: 4. --watch looks again each second until Ctrl-C,
-in place on a terminal, else a line each time; its exit code says nothing of the cluster.
+  Degraded     something is wrong, but all keys are served (exit code 7)
+  Unavailable  some keys are refused (exit code 7)
+If no server answers, the exit code is 4.
 
--o json: well, state (healthy, degraded or unavailable), summary, nodes, moving, repairs,
+The most urgent cause follows, and then the share of keys that are affected. 'Next step' is safe.
+'Last resort' cannot be undone, so take it only if the next step is impossible. Each unrelated
+cause has a paragraph of its own, which begins with 'Also'.
+
+  --details   list every finding and consequence, such as missing copies and hints, with advice
+  --watch     look again each second until Ctrl-C. A terminal is redrawn, and a pipe gets a line
+              each time. The exit code then says nothing about the cluster
+
+-o json: well, state (healthy, degraded or unavailable), summary, nodes, moving, repairs, impact,
+refused_percent and short_percent (of the keyspace that is hit hardest), causes[kind, nodes, text,
+down_seconds, next_step, last_resort, findings, consequences] (the last two index findings),
 findings[kind, node, count, text, advice], and sides[nodes, without_majority, unserved,
 without_quorum, unwritable], each of the last four with sectors and keyspaces. The kinds that
 say which keys are refused are not_serving, split, no_quorum, no_majority and no_writes. The

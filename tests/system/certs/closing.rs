@@ -101,9 +101,10 @@ fn close(cluster: &mut Cluster, load: &Load) {
         cluster.settle();
         complaint(cluster.run(&["security", "close"]));
         wait_until("health to name the nodes without TLS", || {
-            let health = String::from_utf8(cluster.run(&["health"]).stdout).unwrap();
-            (health.matches("has no TLS yet").count() == NODES - at && !health.contains("network"))
-                .then_some(())
+            let health = String::from_utf8(cluster.run(&["health", "--details"]).stdout).unwrap();
+            let findings =
+                health.lines().filter(|line| line.starts_with("  - ") && line.contains("has no TLS yet"));
+            (findings.count() == NODES - at && !health.contains("network")).then_some(())
         });
         let name = format!("node-{at}");
         let (invitation, tls) = (cluster.ok(&["certs", "invite", "node", &name]), cluster.tls(&name));

@@ -55,7 +55,10 @@ fn a_dead_node_is_shown_replaced_and_revoked_by_the_name_of_its_certificate() {
     cluster.manager.start(None);
     assert_eq!(names(&json(&cluster, &["status"])), all);
     wait_until("a finding", || {
-        String::from_utf8(cluster.run(&["health"]).stdout).unwrap().contains("node n3 is down").then_some(())
+        String::from_utf8(cluster.run(&["health"]).stdout)
+            .unwrap()
+            .contains("node n3 has been down for ")
+            .then_some(())
     });
     assert!(complaint(cluster.run(&["cluster", "leave", "n4"])).contains("no node named 'n4'"));
     let replaced = wait_until("the replacement", || {

@@ -521,7 +521,7 @@ fn a_lost_node_is_told_by_health_hints_and_the_answers_it_has_no_part_in() {
     });
     let of = |kind: &str| findings.iter().find(|one| one["kind"] == kind).unwrap();
     assert_eq!((&of("short")["count"], &of("hints")["node"]), (&768.into(), &lost.into()));
-    let table = text(&dev.run(&["health"]).stdout);
+    let table = text(&dev.run(&["health", "--details"]).stdout);
     assert!(table.contains(&down) && table.contains("768 sectors have fewer than 3 copies"), "{table}");
 
     let mut watch = Command::new(GTSTORE)
@@ -533,5 +533,6 @@ fn a_lost_node_is_told_by_health_hints_and_the_answers_it_has_no_part_in() {
         BufReader::new(watch.stdout.take().unwrap()).lines().take(2).map(Result::unwrap).collect();
     watch.kill().unwrap();
     watch.wait().unwrap();
-    assert!(lines.iter().all(|line| line.contains(&down)), "{lines:?}");
+    let cause = format!("Degraded: node {lost} has been down for ");
+    assert!(lines.iter().all(|line| line.starts_with(&cause)), "{lines:?}");
 }

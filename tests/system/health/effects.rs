@@ -19,12 +19,14 @@ fn running(cluster: &mut Cluster) -> impl Iterator<Item = &mut Server> {
 }
 
 /// Waits until `health` and `status` begin with `headline`, and every process has its state in HTTP and in metrics.
+/// One `...` in the headline stands for any text.
 #[track_caller]
 fn all_say(cluster: &mut Cluster, headline: &str) {
+    let (start, later) = headline.split_once("...").unwrap_or((headline, ""));
     let state = headline.split([':', '.']).next().unwrap().to_lowercase();
     for command in ["health", "status"] {
         wait_until(&format!("{command} to say {headline}"), || {
-            text(&gtstore(cluster, &[command]).stdout).starts_with(headline).then_some(())
+            text(&gtstore(cluster, &[command]).stdout).strip_prefix(start)?.contains(later).then_some(())
         });
     }
     wait_until("the same in JSON", || {
@@ -47,8 +49,8 @@ fn a_partition_is_the_first_line_with_its_sides_and_what_each_refuses() {
     partition(&mut cluster, json!([[1, 2], [3, 4]]));
     all_say(
         &mut cluster,
-        "Unavailable: the cluster is split into {1, 2} and {3, 4}: each side refuses the strong keys of keyspace \
-         accounts in 32 of 64 sectors.\n",
+        "Unavailable: the network is split between nodes 1, 2 and nodes 3, 4.\nOn each side, reads and writes are \
+         refused for 50% of the keys in keyspace accounts.\n",
     );
     for server in running(&mut cluster) {
         assert_eq!(
@@ -58,7 +60,7 @@ fn a_partition_is_the_first_line_with_its_sides_and_what_each_refuses() {
     }
     assert_eq!(json_of(&cluster, "health")["sides"][1]["nodes"], json!([3, 4]));
     partition(&mut cluster, json!([[1, 2, 3], [4]]));
-    all_say(&mut cluster, "Degraded: all keys are served, but the cluster is split into {1, 2, 3} and {4}");
+    all_say(&mut cluster, "Degraded: the network is split between nodes 1, 2, 3 and node 4.");
     partition(&mut cluster, json!([]));
     all_say(&mut cluster, "Healthy.");
 }
@@ -70,7 +72,7 @@ fn a_node_that_only_the_manager_does_not_hear_is_not_down() {
     cluster.nodes[2].kill();
     cluster.nodes[2].start(Some(&nowhere.addr()));
     let cause = format!("node {node} serves, but the manager does not hear it; it dials {}", nowhere.addr());
-    all_say(&mut cluster, &format!("Degraded: all keys are served.\n  {cause}"));
+    all_say(&mut cluster, &format!("Degraded: {cause}"));
     let row = node as usize - 1;
     assert_eq!(json_of(&cluster, "status")["nodes"][row]["state"], "CN");
     wait_until("the manager's own view to say so", || {
@@ -90,11 +92,11 @@ fn a_stalled_disk_is_named_and_fails_puts_once_another_node_is_down() {
     cluster.settle();
     disk.order("h");
     cluster.store_from(1).put("key", "value").unwrap();
-    all_say(&mut cluster, &format!("Degraded: all keys are served.\n  the disk of node {node} is stalled"));
+    all_say(&mut cluster, &format!("Degraded: the disk of node {node} is stalled"));
     assert!(metric(&mut cluster.nodes[0], "gtstore_disk_stall_seconds") >= 5.0);
     cluster.nodes[0].process().logged.after("the disk is stalled");
     cluster.nodes[1].kill();
-    all_say(&mut cluster, "Unavailable: puts to keyspace default fail in all 64 sectors");
+    all_say(&mut cluster, "Unavailable: the disk of node ...\nPuts are refused for 100% of the keys");
     disk.order("");
     cluster.start_node(1);
     all_say(&mut cluster, "Healthy.");
@@ -111,7 +113,10 @@ fn learners_without_a_majority_are_an_outage_everywhere_and_in_the_clients_error
         cluster.nodes[node].reboot();
         cluster.start_node(node);
     }
-    all_say(&mut cluster, "Unavailable: the strong keys of keyspace quick are refused in all 64 sectors");
+    all_say(
+        &mut cluster,
+        "Unavailable: ...\nReads and writes are refused for 100% of the keys in keyspace quick.",
+    );
     let found = findings(&cluster, &["learners"]);
     assert!(
         of_kind(&found, "learners")["text"].as_str().unwrap().ends_with(&format!("without node {absent}"))
@@ -126,7 +131,7 @@ fn a_keyspace_with_one_copy_is_unavailable_while_a_node_is_down() {
     let mut cluster = Cluster::new(3, 3);
     assert!(gtstore(&cluster, &["keyspace", "create", "single", "--n", "1"]).status.success());
     cluster.nodes[2].kill();
-    all_say(&mut cluster, "Unavailable: reads and writes of keyspace single are refused in ");
+    all_say(&mut cluster, "Unavailable: node ...% of the keys in keyspace single.");
 }
 
 #[test]

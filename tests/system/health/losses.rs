@@ -20,12 +20,13 @@ fn bank() -> Cluster {
     cluster
 }
 
-/// Waits until `health` says that all sectors are refused and every node knows it. Returns the command that it names.
+/// Waits until `health` says that all keys are refused and every node knows it. Returns the command that it names.
 fn remedy(cluster: &Cluster) -> Vec<String> {
     let words = wait_until("the finding", || {
         let said = text(&gtstore(cluster, &["health"]).stdout);
-        let line =
-            said.lines().next().filter(|it| it.starts_with("Unavailable") && it.contains("all 4 sectors"))?;
+        let is_all = said.starts_with("Unavailable") && said.contains("100% of the keys in keyspace bank");
+        let line = said.lines().find(|line| is_all && line.contains("accept-loss bank"))?;
+        assert!(line.starts_with("Last resort: "), "{said}");
         Some(line.split_once("run 'gtstore ")?.1.split_once('\'')?.0.split(' ').map(str::to_owned).collect())
     });
     cluster.await_table();

@@ -1,6 +1,7 @@
 //! What the operator of a cluster in trouble is told: `health`, `status` and `hints` against real
 //! processes.
 
+mod causes;
 mod effects;
 mod losses;
 mod members;
@@ -117,7 +118,7 @@ fn a_manager_with_an_empty_directory_keeps_nobody_from_the_nodes_named_beside_it
     let addrs = format!("{},{}", stray.addr(), cluster.nodes[0].addr());
     assert_eq!(gtstore_at(&addrs, &["put", "key", "value"]).status.code(), Some(0));
     assert_eq!(text(&gtstore_at(&addrs, &["get", "key"]).stdout), "value\n");
-    let status = text(&gtstore_at(&addrs, &["status"]).stdout);
+    let status = text(&gtstore_at(&addrs, &["status", "--wide"]).stdout);
     assert!(status.contains("as node 1 sees it") || status.contains("3 copies"), "{status}");
     // What needs the manager says whom it has met there.
     let output = gtstore_at(&addrs, &["cluster", "plan"]);
@@ -202,7 +203,7 @@ fn keys_that_wait_for_an_absent_member_are_told_and_none_comes_back_with_it() {
     wait_until("the other key to be reaped", || {
         (of_kind(&findings(&cluster, &["unreaped"]), "unreaped")["text"] == *stays).then_some(())
     });
-    assert!(text(&gtstore(&cluster, &["status"]).stdout).contains("key waits for node"));
+    assert!(text(&gtstore(&cluster, &["health", "--details"]).stdout).contains("key waits for node"));
 
     cluster.start_node(2);
     let members =

@@ -19,9 +19,9 @@ fn a_dead_manager_is_named_by_its_host_though_the_node_beside_it_dials_loopback(
 
     for seeds in [format!("{host},{host}:7401"), format!("{host}:7401")] {
         let why = wait_until("the finding", || {
-            let mut status = network.start(1, env!("CARGO_BIN_EXE_gtstore"), &["status", "-m", &seeds]);
-            status.wait().success().then(|| status.said.after("Cluster "))?;
-            status.said.with("the manager does not answer").pop()
+            let mut health =
+                network.start(1, env!("CARGO_BIN_EXE_gtstore"), &["health", "--details", "-m", &seeds]);
+            (health.wait().code() == Some(7)).then(|| health.said.after("the manager does not answer ("))
         });
         assert!(why.contains(&format!("{host}:7400")) && !why.contains("127.0.0.1"), "{seeds}: {why}");
     }
@@ -40,9 +40,9 @@ fn a_manager_on_loopback_is_found_on_its_own_host_through_the_nodes_outer_addres
 
     let why = wait_until("the finding", || {
         let seed = format!("{host}:7401");
-        let mut status = network.start(0, env!("CARGO_BIN_EXE_gtstore"), &["status", "-m", &seed]);
-        status.wait().success().then(|| status.said.after("Cluster "))?;
-        status.said.with("the manager does not answer").pop()
+        let mut health =
+            network.start(0, env!("CARGO_BIN_EXE_gtstore"), &["health", "--details", "-m", &seed]);
+        (health.wait().code() == Some(7)).then(|| health.said.after("the manager does not answer ("))
     });
     assert!(why.contains("127.0.0.1:7400"), "{why}");
 }

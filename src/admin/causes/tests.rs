@@ -1,0 +1,213 @@
+//! Tests of what people are told about made-up cluster states.
+
+use super::impact::percent;
+use crate::checkup::{Checkup, Detail};
+use crate::diagnosis::tests::{DOWN, UP, status, survey, table, tell};
+use crate::outlook::json_outlook;
+use crate::survey::Survey;
+use gtstore_protocol::types::{Health, KeyspaceId, NodeId, Room, SectorId};
+use gtstore_protocol::wire::client::HintStatus;
+use gtstore_protocol::wire::{Backlog, Condition, SelfReport};
+use serde_json::{Value, json};
+
+/// Five nodes that own five sectors in turn, with the keyspaces `default` and `locks`. Those in `dead` are down.
+fn five(dead: &[u32]) -> Survey {
+    let healths: Vec<Health> = (1..=5).map(|id| if dead.contains(&id) { DOWN } else { UP }).collect();
+    let views: Vec<_> = (1..=5).filter(|id| !dead.contains(id)).map(|id| (id, &healths[..])).collect();
+    let table = table(&[&[1, 2, 3], &[2, 3, 4], &[3, 4, 5], &[4, 5, 1], &[5, 1, 2]], 3);
+    let mut survey = Survey { table, ..survey(&views) };
+    // An IP address gives a node no name, which keeps the expected texts short.
+    survey.status.nodes.iter_mut().for_each(|row| row.addr = format!("10.0.0.{}:7401", row.node));
+    survey
+}
+
+fn owe(survey: &mut Survey, node: u32) {
+    let owed_to = NodeId(node);
+    let hint = HintStatus { owed_to, hints: 1, bytes: 10, missed: 1, delivered: 0, dropped: 0, lacking: 1 };
+    survey.hints.entry(NodeId(1)).or_default().push(hint);
+}
+
+fn fill_disk(survey: &mut Survey, node: u32) {
+    survey.views.get_mut(&NodeId(node)).unwrap().nodes[node as usize - 1].vitals.room = Room::Low;
+}
+
+fn report(survey: &Survey) -> String {
+    Checkup::of(survey).report(Detail::Causes)
+}
+
+/// Each cause as `kind: its consequences' kinds`. Fails unless every finding belongs to exactly one cause.
+fn grouped(survey: &Survey) -> Vec<String> {
+    let json = Checkup::of(survey).json();
+    let (causes, findings) = (json["causes"].as_array().unwrap(), json["findings"].as_array().unwrap());
+    let positions = |list: &Value| serde_json::from_value::<Vec<usize>>(list.clone()).unwrap();
+    let mut all: Vec<usize> = causes
+        .iter()
+        .flat_map(|cause| [&cause["findings"], &cause["consequences"]])
+        .flat_map(positions)
+        .collect();
+    all.sort_unstable();
+    assert_eq!(all, Vec::from_iter(0..findings.len()));
+    let line = |cause: &Value| {
+        let kinds =
+            positions(&cause["consequences"]).into_iter().map(|at| findings[at]["kind"].as_str().unwrap());
+        kinds.fold(format!("{}:", cause["kind"].as_str().unwrap()), |line, kind| line + " " + kind)
+    };
+    causes.iter().map(line).collect()
+}
+
+#[test]
+fn a_dead_node_is_one_cause_with_its_downtime_its_share_and_the_safe_step_first() {
+    let mut survey = five(&[3]);
+    survey.silent_ms.insert(NodeId(3), 125_400);
+    owe(&mut survey, 3);
+    assert_eq!(
+        report(&survey),
+        "Degraded: node 3 has been down for 2 min 5 s.\n\
+         All keys are served. 60% of the keys are down to 2 copies.\n\n\
+         Next step: Start node 3 again from its data directory. If it is still running, check its log and its \
+         network.\n\
+         Last resort: If a node is lost for good, replace it: see 'gtstore help cluster replace'. A replaced node can \
+         never rejoin.\n\n\
+         'gtstore health --details' also lists 3 consequences.\n"
+    );
+    assert_eq!(grouped(&survey), ["down: short hints hints_dropped"]);
+    let details = Checkup::of(&survey).report(Detail::Findings);
+    assert!(details.contains("node 3 is owed 1 write") && !details.contains("--details"), "{details}");
+    let json = json_outlook(&survey);
+    assert_eq!([&json["causes"][0]["down_seconds"], &json["members"][2]["down_seconds"]], [125, 125]);
+    assert_eq!([&json["refused_percent"], &json["short_percent"]], [0, 60]);
+}
+
+#[test]
+fn two_dead_nodes_are_one_cause_and_the_refused_keys_follow_from_it() {
+    let mut survey = five(&[3, 4]);
+    assert_eq!(grouped(&survey), ["down: no_majority short no_quorum"]);
+    let expected = "Unavailable: nodes 3, 4 are down.\n\
+                    Reads and writes are refused for 40% of the keys in keyspace locks.\n";
+    assert!(report(&survey).starts_with(expected), "{}", report(&survey));
+    survey.silent_ms = [(NodeId(3), 5000), (NodeId(4), 7_200_000)].into();
+    let json = Checkup::of(&survey).json();
+    assert_eq!(json["causes"][0]["text"], "Node 4 has been down for 2 h, and node 3 for 5 s.");
+    assert_eq!(
+        (&json["causes"][0]["nodes"], &json["causes"][0]["down_seconds"]),
+        (&json!([3, 4]), &json!(5))
+    );
+}
+
+#[test]
+fn a_keyspace_that_is_kept_together_is_hit_entirely_or_not_at_all() {
+    let impact = |home| {
+        let mut survey = five(&[3]);
+        survey.table.as_mut().unwrap().homes.now.insert(KeyspaceId::FIRST_STRONG, SectorId(home));
+        Checkup::of(&survey).json()["impact"].clone()
+    };
+    assert_eq!(impact(3), "All keys are served. 60% of the keys in keyspace default are down to 2 copies.");
+    assert_eq!(
+        impact(0),
+        "All keys are served. 100% of the keys in keyspace locks and 60% of those in keyspace default are down to 2 \
+         copies."
+    );
+}
+
+#[test]
+fn unrelated_causes_are_all_shown_each_with_its_own_consequences() {
+    let mut survey = five(&[3]);
+    fill_disk(&mut survey, 5);
+    survey.manager = Some(Err("refused".to_owned()));
+    [2, 3, 5].into_iter().for_each(|node| owe(&mut survey, node));
+    assert_eq!(
+        grouped(&survey),
+        ["disk: no_writes hints hints_dropped", "manager:", "down: short hints hints_dropped", "hints:"]
+    );
+    let said = report(&survey);
+    for cause in
+        ["node 5 refuses puts", "the manager does not answer", "node 3 is down", "node 2 is catching up"]
+    {
+        assert!(said.contains(cause) && Checkup::of(&survey).overview().contains(cause), "{cause}: {said}");
+    }
+    assert_eq!(said.matches("Next step: ").count(), 4);
+}
+
+#[test]
+fn what_no_cause_explains_is_a_cause_itself() {
+    let mut survey = five(&[3]);
+    let backlog = |awaited: &[u32]| {
+        let backlog = Backlog {
+            waiting: 5000,
+            awaited: awaited.iter().copied().map(NodeId).collect(),
+            ..Backlog::default()
+        };
+        let condition = Condition { backlog_ms: 60_000, ..Condition::default() };
+        Ok(SelfReport { backlog, condition, ..SelfReport::default() })
+    };
+    survey.reports.insert(NodeId(1), backlog(&[3]));
+    assert_eq!(grouped(&survey), ["down: short unreaped"]);
+    for awaited in [&[][..], &[3, 4]] {
+        survey.reports.insert(NodeId(1), backlog(awaited));
+        assert_eq!(grouped(&survey), ["down: short", "unreaped:"]);
+    }
+    let mut survey = five(&[]);
+    let withheld = || [(KeyspaceId::FIRST_STRONG, SectorId(0))].into_iter().collect();
+    [1, 2]
+        .into_iter()
+        .for_each(|node| tell(&mut survey, node, Condition { withheld: withheld(), ..Condition::default() }));
+    assert_eq!(grouped(&survey), ["no_majority:"]);
+}
+
+#[test]
+fn full_disks_are_one_cause_whether_or_not_puts_fail() {
+    let mut survey = five(&[]);
+    fill_disk(&mut survey, 2);
+    assert!(
+        report(&survey)
+            .contains("\nAll keys are served. 60% of the keys have an owner that takes no puts.\n")
+    );
+    fill_disk(&mut survey, 3);
+    assert_eq!(grouped(&survey), ["disk: no_writes"]);
+    let expected = "; node 3 has a similar problem.\n\
+                    Puts are refused for 40% of the keys in keyspace locks, but reads go on.\n";
+    assert!(report(&survey).contains(expected), "{}", report(&survey));
+}
+
+#[test]
+fn a_split_names_its_sides_and_offers_no_replacement() {
+    let (most, one) = ([UP, UP, UP, UP, DOWN], [DOWN, DOWN, DOWN, DOWN, UP]);
+    let mut survey = Survey { table: five(&[]).table, ..survey(&[(1, &most), (5, &one)]) };
+    survey.views.extend((2..=4).map(|id| (NodeId(id), status(&most))));
+    survey.manager = Some(Ok(status(&most)));
+    owe(&mut survey, 5);
+    assert_eq!(grouped(&survey), ["split: node hints hints_dropped"]);
+    let expected = "Degraded: the network is split between nodes n1-1, n2-1, n3-1, n4-1 and node n5-1.\n\
+                    On the side of nodes n1-1, n2-1, n3-1, n4-1, all keys are served. Elsewhere, up to 100% of a \
+                    keyspace's keys are refused.\n";
+    assert!(
+        report(&survey).starts_with(expected) && !report(&survey).contains("Last resort"),
+        "{}",
+        report(&survey)
+    );
+}
+
+#[test]
+fn a_node_that_some_still_hear_is_not_called_down_and_not_offered_for_replacement() {
+    let mut survey = five(&[3]);
+    survey.views.get_mut(&NodeId(2)).unwrap().nodes[2].health = UP;
+    let said = report(&survey);
+    assert!(
+        said.starts_with("Degraded: node 3 did not answer this check") && !said.contains("replace"),
+        "{said}"
+    );
+}
+
+#[test]
+fn an_empty_successor_is_the_last_resort_and_the_old_directory_the_first() {
+    let mut survey = five(&[3]);
+    survey.replaced.insert(NodeId(3), NodeId(5));
+    let cause = &Checkup::of(&survey).json()["causes"][0];
+    assert!(cause["next_step"].as_str().unwrap().starts_with("If the old directory of node 3 still exists"));
+    assert!(cause["last_resort"].as_str().unwrap().contains("'gtstore cluster replace 3 5 --apply'"));
+}
+
+#[test]
+fn a_share_is_rounded_neither_to_none_nor_to_all() {
+    assert_eq!([0, 1, 614, 1023, 1024].map(|part| percent(part, 1024)), [0, 1, 60, 99, 100]);
+}

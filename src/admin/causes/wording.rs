@@ -1,0 +1,142 @@
+//! What people read about a cause: what has happened, the safe next step, and the step that cannot be undone.
+//!
+//! The texts have the nodes' numbers. The caller puts in their names.
+
+use crate::finding::{Finding, names};
+use crate::service::Side;
+use crate::survey::Survey;
+use gtstore_protocol::text::{escaped, human_span};
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::group::GroupView;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Up to this many dead nodes are each named with their own downtime.
+const DOWNTIMES_SHOWN: usize = 3;
+
+#[derive(Debug)]
+pub(crate) struct Wording {
+    /// A clause, which begins in lower case and has no full stop.
+    pub(crate) text: String,
+    /// What to do now. It loses no data, and closes no other way.
+    pub(crate) next_step: String,
+    /// What to do if the next step is impossible. It cannot be undone.
+    pub(crate) last_resort: Option<String>,
+}
+
+impl Wording {
+    fn new(text: String, next_step: impl Into<String>) -> Self {
+        Self { text, next_step: next_step.into(), last_resort: None }
+    }
+
+    pub(super) fn down(nodes: &BTreeSet<NodeId>, survey: &Survey, down_s: &BTreeMap<NodeId, u64>) -> Self {
+        let text = downtime(nodes, down_s);
+        if let Some((dead, new)) = nodes.iter().find_map(|&dead| Some((dead, survey.successor(dead)?))) {
+            return Self::emptied(text, nodes, dead, new);
+        }
+        let step = match nodes.len() {
+            1 => "again from its data directory. If it is still running, check its log and its network",
+            _ => {
+                "again from their data directories. If they are still running, check their logs and their network"
+            }
+        };
+        // This names the help and not the command, which should not be run before its cost is known.
+        let last_resort = "If a node is lost for good, replace it: see 'gtstore help cluster replace'. A replaced node \
+                           can never rejoin.";
+        Self {
+            last_resort: Some(last_resort.to_owned()),
+            ..Self::new(text, format!("Start {} {step}.", names(nodes)))
+        }
+    }
+
+    /// Among the `nodes` that are down is one at whose address a node with an empty directory has joined.
+    fn emptied(text: String, nodes: &BTreeSet<NodeId>, dead: NodeId, new: NodeId) -> Self {
+        let mut step = format!("If the old directory of node {dead} still exists, restart the node with it.");
+        let others = nodes - &BTreeSet::from([dead]);
+        if !others.is_empty() {
+            step += &format!(" Start {} again too.", names(&others));
+        }
+        let last_resort = format!(
+            "If that directory is lost for good, run 'gtstore cluster replace {dead} {new} --apply'. Writes that only \
+             it had are lost."
+        );
+        let text = format!("{text}, and the new, empty node {new} has the address of node {dead}");
+        Self { last_resort: Some(last_resort), ..Self::new(text, step) }
+    }
+
+    pub(super) fn silent(nodes: &BTreeSet<NodeId>) -> Self {
+        let them = if nodes.len() == 1 { "it" } else { "them" };
+        Self::new(
+            format!(
+                "{} did not answer this check, although some servers still see {them} as up",
+                names(nodes)
+            ),
+            "Look again in a few seconds, since the cluster takes that long to notice a crash. If this lasts, check \
+             the network.",
+        )
+    }
+
+    pub(super) fn catching_up(nodes: &BTreeSet<NodeId>) -> Self {
+        let are = if nodes.len() == 1 { "is" } else { "are" };
+        Self::new(
+            format!("{} {are} catching up on missed writes", names(nodes)),
+            "Wait, and stop no node meanwhile. If this lasts, 'gtstore hints' shows what is still to be delivered.",
+        )
+    }
+
+    pub(super) fn split(sides: &[Side]) -> Self {
+        let sides: Vec<String> = sides.iter().map(|side| names(&side.nodes)).collect();
+        Self::new(
+            format!("the network is split between {}", sides.join(" and ")),
+            "Repair the network between them. Do not replace any node: they are all running.",
+        )
+    }
+
+    /// `first` is about the acting manager, if there is such a finding.
+    pub(super) fn managers(first: &Finding, others: &[&Finding], group: &GroupView) -> Self {
+        let absent = group.managers.iter().filter(|manager| !manager.state.votes());
+        let absent: Vec<String> = absent.map(|manager| escaped(manager.addr.as_bytes())).collect();
+        if first.kind == "standby" || absent.is_empty() || group.managers.len() == 1 {
+            return Self::alike(first, others);
+        }
+        let plural = if absent.len() == 1 { "" } else { "s" };
+        let step = format!("Start the manager{plural} at {} again.", absent.join(" and "));
+        Self::new(first.cause().to_owned(), step)
+    }
+
+    /// Findings that need the same step. If each is about another server, only the first is quoted.
+    pub(super) fn alike(first: &Finding, others: &[&Finding]) -> Self {
+        let mut text = first.cause().to_owned();
+        let servers: BTreeSet<NodeId> = others.iter().flat_map(|other| &other.servers).copied().collect();
+        let is_one_each = servers.len() == others.len() && servers.is_disjoint(&first.servers);
+        if is_one_each && !others.is_empty() {
+            let have = if servers.len() == 1 { "has" } else { "have" };
+            text += &format!("; {} {have} a similar problem", names(&servers));
+        } else {
+            text.extend(others.iter().map(|other| format!("; {}", other.cause())));
+        }
+        Self { text, next_step: first.step.to_owned(), last_resort: first.last_resort.clone() }
+    }
+}
+
+/// A clause that says which nodes are down, and for how long if that is known of them all.
+fn downtime(nodes: &BTreeSet<NodeId>, down_s: &BTreeMap<NodeId, u64>) -> String {
+    let (are, have) = if nodes.len() == 1 { ("is", "has") } else { ("are", "have") };
+    let times: Option<Vec<_>> = nodes.iter().map(|node| Some((*down_s.get(node)?, node))).collect();
+    let mut times = times.unwrap_or_default();
+    times.sort_by_key(|&(seconds, _)| std::cmp::Reverse(seconds));
+    let (Some(&(longest_s, first)), Some(&(shortest_s, _))) = (times.first(), times.last()) else {
+        return format!("{} {are} down", names(nodes));
+    };
+    let (longest, shortest) = (human_span(longest_s), human_span(shortest_s));
+    if longest == shortest {
+        format!("{} {have} been down for {shortest}", names(nodes))
+    } else if times.len() > DOWNTIMES_SHOWN {
+        format!("{} have been down for at least {shortest}", names(nodes))
+    } else {
+        let later = times
+            .iter()
+            .skip(1)
+            .map(|&(seconds, node)| format!(", and node {node} for {}", human_span(seconds)));
+        format!("node {first} has been down for {longest}{}", later.collect::<String>())
+    }
+}
