@@ -72,7 +72,9 @@ pub(super) fn offer(cluster: &StoreOptions, before: &[String], word: &str) -> Of
         (Some(option), ..) => of_placeholder(help::placeholder(spec, option).unwrap_or_default()),
         (None, ..) if word.starts_with('-') => options(spec),
         (None, None, []) => first_words([("help".to_owned(), "explain a command".to_owned())]),
-        (None, None, ["help"]) => first_words([("all".to_owned(), "every command and option".to_owned())]),
+        (None, None, ["help"]) => {
+            first_words(help::TOPICS.map(|(topic, about)| (topic.to_owned(), about.to_owned())))
+        }
         (None, None, [first] | ["help", first]) | (None, Some(_), [first @ "mirror"]) => {
             let second = |spec: &Spec| Some((spec.second_word()?.to_owned(), spec.summary.to_owned()));
             let specs = commands::all().filter(|spec| spec.first_word() == *first);
@@ -145,6 +147,7 @@ mod tests {
         for (line, offered) in [
             ("gtstore sta", "status"),
             ("gtstore -m n1:7400 -k get ke", "keys keyspace"),
+            ("gtstore help op", "options"),
             ("gtstore help cluster re", "replace revert"),
             ("gtstore put k --if", "--if-absent --if-version"),
             ("gtstore status -o ", "table json plain"),

@@ -28,7 +28,7 @@ use super::arguments::Arguments;
 use super::execute::Command;
 use super::exit::Failure;
 
-/// All commands, under the headings of `gtstore help`.
+/// All commands, under the headings of `gtstore help commands`.
 pub(super) const COMMANDS: [(&str, &[Spec]); 14] = [
     ("Keys", keys::COMMANDS),
     ("Files", files::COMMANDS),

@@ -102,8 +102,8 @@ const MAN_HELP: &str = "\
 gtstore man [DIR]
 
 Prints the man page gtstore(1). With DIR it writes that page there, one for each command, as
-gtstore-put.1, and gtstore-manager.1 and gtstore-storage.1. They have the text of 'gtstore help',
-and every setting of the servers.
+gtstore-put.1, and gtstore-manager.1 and gtstore-storage.1. They have the text of 'gtstore help all'
+and of each command's help, and every setting of the servers.
 
   gtstore man | man -l -
   gtstore man ~/.local/share/man/man1

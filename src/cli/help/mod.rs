@@ -16,29 +16,62 @@ use layout::{Block, blocks, render};
 const SYNOPSIS_COLUMNS: usize = 26;
 
 const ABOUT: &str = "a distributed, replicated key-value store";
-const USAGE: [&str; 2] = ["gtstore [OPTIONS] COMMAND [ARGUMENTS]", "gtstore help [COMMAND|all]"];
+const USAGE: [&str; 2] =
+    ["gtstore [OPTIONS] COMMAND [ARGUMENTS]", "gtstore help [COMMAND|commands|options|all]"];
 
-/// What `help` alone prints on a terminal. It fits 24 lines.
-const BRIEF: &str = "\
-Commands to begin with
-  dev                    start a cluster on this machine, to try things out
+/// What `help` takes besides a command, for completion.
+pub(super) const TOPICS: [(&str, &str); 3] = [
+    ("commands", "every command"),
+    ("options", "the options that many commands share"),
+    ("all", "all commands and options, output formats and exit codes"),
+];
+
+const TRYING: &str = "\
+Try it out
+  dev                    start a cluster on this machine, with a prompt
+  shell                  open that prompt for a cluster that is running
+";
+
+/// The main commands by task, for the first screen and for the prompt.
+const TASKS: &str = "\
+Work with keys
   put, get, del, keys    write, read, delete and list keys
-  import, export         move keys from and to files
-  keyspace               create, change and list keyspaces
-  txn, lock, watch       transactions, locks, and following changes
-  health, status         is the cluster well, and what does each node hold
+  incr, cas, txn, lock   counters, conditional writes, transactions and locks
+  watch                  print keys whenever they change
+  import, export         copy keys from a file or a Redis, or to a file
+  keyspace               create, list and change keyspaces
+Run a cluster
+  health                 say what is wrong, and what to do next
+  status                 list the nodes, and what each holds
   cluster                add, remove, replace and upgrade servers
-  backup, mirror         back up and restore; keep a standby copy
-  user, token, certs     logins, rights and certificates
-  shell                  a prompt for all of these
+  backup, mirror         back up and restore; keep a copy in another cluster
+Secure it
+  security, certs        require TLS and logins; issue and revoke certificates
+  user, token            manage users, their rights and their tokens
+";
 
+const COMMON_OPTIONS: &str = "\
 Common options
-  -m HOST[:PORT]         where the cluster is; 127.0.0.1 if not given
+  -m, --manager ADDR     the cluster's address; by default 127.0.0.1:7400
+  -k, --keyspace NAME    the keyspace of the keys
+  -o, --output FORMAT    json or plain, which are stable for programs
   --tls DIR              the certificates for a secure cluster
-  -k NAME                the keyspace of the keys
-  -o json|plain          stable output for programs
+";
 
-'gtstore help all' lists every command, option and exit code.
+const MORE: &str = "\
+More help
+  gtstore help COMMAND   explain a command and its options
+  gtstore help commands  list every command
+  gtstore help options   list the options that many commands share
+  gtstore help all       both lists, the output formats and the exit codes
+";
+
+/// Ends the first screen in a pipe. Scripts search the help of earlier releases for these options, to learn whether the
+/// program has them.
+const OTHER_OPTIONS: &str = "\
+Other options: --all, --context, --delete, --epoch, --escaped, --get, --help, --if-absent, --if-version, --keep,
+--latest, --must-exist, --prefix, --put, --routing, --strict, --timeout-ms, --to, --ttl, --user, --val, --value,
+--version, and those in the help of each command.
 ";
 
 const OPTIONS: &str = "\
@@ -137,17 +170,25 @@ fn source(name: &str) -> Option<&'static str> {
     if name == "cluster" { Some(CLUSTER_HELP) } else { spec.map(|spec| spec.help) }
 }
 
-/// Help about one command, or about `all`. Without a name, a terminal gets the first screen, and a pipe gets all,
-/// so that `gtstore help | grep` finds every option.
+/// Help about one command, or about one of the [`TOPICS`]. Without a name it is one screen of commands by task.
 ///
 /// # Errors
 /// There is no such command.
 pub(super) fn text(screen: Screen, about: Option<&str>) -> Result<String, Failure> {
-    let Some(about) = about.filter(|about| !["all", "help"].contains(about)) else {
-        let [usual, help] = USAGE;
-        let is_brief = about.is_none() && screen.columns.is_some();
-        let body = render(screen, &if is_brief { BRIEF.to_owned() } else { overview() });
-        return Ok(format!("gtstore - {ABOUT}\n\nUsage: {usual}\n       {help}\n\n{body}"));
+    let [usual, help] = USAGE;
+    let about = match about {
+        None => {
+            let index = if screen.columns.is_some() { String::new() } else { format!("\n{OTHER_OPTIONS}") };
+            let body = render(screen, &format!("{TRYING}{TASKS}\n{COMMON_OPTIONS}\n{MORE}{index}"));
+            return Ok(format!("gtstore - {ABOUT}\n\nUsage: {usual}\n\n{body}"));
+        }
+        Some("all" | "help") => {
+            let body = render(screen, &overview());
+            return Ok(format!("gtstore - {ABOUT}\n\nUsage: {usual}\n       {help}\n\n{body}"));
+        }
+        Some("commands") => return Ok(render(screen, list().trim_end())),
+        Some("options") => return Ok(render(screen, OPTIONS)),
+        Some(command) => command,
     };
     let first = about.split(' ').next().unwrap_or(about);
     if commands::is_process_command(first) {
@@ -158,13 +199,13 @@ pub(super) fn text(screen: Screen, about: Option<&str>) -> Result<String, Failur
     text.map(|text| render(screen, text)).ok_or_else(|| commands::unknown(first, &[]))
 }
 
-/// What `help` alone prints at a prompt: the commands without the reference that follows them.
+/// What `help` alone prints at a prompt.
 pub(super) fn at_prompt(screen: Screen, has_processes: bool) -> String {
     let processes = if has_processes { processes() + "\n" } else { String::new() };
-    let more = "'help COMMAND' explains one, and 'help all' adds options and exit codes.\n\
+    let more = "'help COMMAND' explains a command, and 'help commands' lists them all.\n\
                 'use KEYSPACE' chooses the keyspace for the commands that follow.\n\
                 Tab completes, Ctrl-C ends a command, and 'exit' leaves.\n";
-    render(screen, &format!("{}{processes}{more}", list()))
+    render(screen, &format!("{TASKS}\n{processes}{more}"))
 }
 
 fn processes() -> String {
@@ -231,12 +272,31 @@ mod tests {
     fn help_alone_fits_a_screen_and_names_only_commands() {
         let mut terminal = Screen::default();
         terminal.columns = Some(80);
-        assert!(text(terminal, None).unwrap().lines().count() <= 24);
-        assert_eq!(text(Screen::default(), None).unwrap(), plain("all"), "a pipe gets everything");
-        let rows = BRIEF.lines().skip(1).take_while(|line| !line.is_empty());
+        for (text, lines_max) in [
+            (text(terminal, None).unwrap(), 33),
+            (text(Screen::default(), None).unwrap(), 40),
+            (at_prompt(terminal, true), 33),
+        ] {
+            assert!(text.lines().count() <= lines_max && text.lines().all(|line| line.len() <= 80), "{text}");
+        }
+        let rows = TRYING.lines().chain(TASKS.lines()).filter(|line| line.starts_with(' '));
         for word in rows.flat_map(|row| row.trim().split("  ").next().unwrap().split(", ")) {
             assert!(source(word).is_some(), "{word}");
         }
+    }
+
+    #[test]
+    fn the_first_screen_names_only_options_that_exist_and_leads_to_all_the_rest() {
+        let first = text(Screen::default(), None).unwrap();
+        for typed in first.split([' ', ',', '\n']).filter(|word| word.starts_with("--")) {
+            let is_option = commands::options().any(|option| option.long == &typed[2..]);
+            assert!(is_option || commands::all().any(|spec| spec.name == typed), "{typed}");
+        }
+        assert!(TOPICS.iter().all(|(topic, _)| first.contains(&format!("gtstore help {topic} "))));
+        assert!(commands::all().all(|spec| plain("commands").contains(&format!("  {} ", spec.name))));
+        assert!(
+            commands::GLOBAL_OPTIONS.iter().all(|it| plain("options").contains(&format!("--{}", it.long)))
+        );
     }
 
     #[test]
