@@ -1,4 +1,4 @@
-//! `shell --words sharded`: a prompt for users and posts, as described in `docs/reference/compatibility.md`.
+//! `shell --words sharded`: a prompt for users and posts, as described in `README.md`.
 //!
 //! Scripts parse this prompt's output, so its texts must not change. `data` has the rules about users and posts, and
 //! `members` the commands about servers. The interactive shell calls this module for each line.
