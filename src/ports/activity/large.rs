@@ -4,6 +4,7 @@
 
 use gtstore_node::Node;
 use gtstore_protocol::limits::activity::{MEASURED_PER_STEP, STEP_MS, TOP_KEYS};
+use gtstore_protocol::ring::tag_of;
 use gtstore_protocol::types::{Instant, Shard};
 use gtstore_protocol::wire::activity::KeyName;
 use gtstore_protocol::wire::hello::Server;
@@ -68,7 +69,7 @@ impl Pass {
         let mut looked = 0;
         for shard in node.engine().places(self.next.0) {
             if shard != self.next.0 {
-                self.end_shard();
+                self.end_shard(node);
                 self.next = (shard, 0);
             }
             looked += 1;
@@ -88,7 +89,7 @@ impl Pass {
                 }
             }
         }
-        self.end_shard();
+        self.end_shard(node);
         true
     }
 
@@ -104,9 +105,14 @@ impl Pass {
         }
     }
 
-    fn end_shard(&mut self) {
-        for (name, bytes) in std::mem::take(&mut self.pages) {
-            self.found.offer(bytes, || name);
+    /// Offers the shard's large collections. Each counts with its pages and with the value under its own key, which
+    /// holds the root of its pages.
+    fn end_shard(&mut self, node: &Node) {
+        for (name, page_bytes) in std::mem::take(&mut self.pages) {
+            let tag = tag_of(&name.key);
+            let mut alike = node.sizes_from(self.next.0, tag).take_while(|it| it.0 == tag);
+            let own_bytes = alike.find(|it| it.1 == &name.key[..]).and_then(|it| it.2).unwrap_or(0);
+            self.found.offer(page_bytes + own_bytes, || name);
         }
     }
 }

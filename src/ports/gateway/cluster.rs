@@ -75,12 +75,16 @@ pub(super) fn ring(request: &Request) -> Answered {
 
 fn json_ring(status: &ClusterStatus, table: &Table, heat: Value) -> serde_json::Map<String, Value> {
     let owners = |sector: &Sector| sector.slots.iter().map(|slot| slot.holder().0).collect::<Value>();
+    let homes = table.homes.now.iter();
+    let homes =
+        homes.filter_map(|(id, home)| Some((table.keyspaces.get(id)?.name.clone(), Value::from(home.0))));
     object([
         ("epoch", table.epoch.0.into()),
         ("n", table.n.into()),
         ("sectors", table.sectors.len().into()),
         ("nodes", json_shares(status).into()),
         ("owners", table.sectors.iter().map(owners).collect()),
+        ("homes", Value::Object(homes.collect())),
         ("moves", Owned::of(table).json_moves()),
         ("heat", heat),
     ])

@@ -17,6 +17,7 @@ use gtstore_admin::rounds::Listing;
 use gtstore_protocol::http::Response;
 use gtstore_protocol::types::{NodeId, Now};
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 const EVENTS_DEFAULT: u32 = 100;
@@ -78,6 +79,7 @@ pub(super) fn series(gateway: &Gateway, now: Now, mut params: Params) -> Answere
 fn series_of(history: &SharedStore, now: Now, node: Option<NodeId>, mut params: Params) -> Answered {
     let range = (params.parsed("to")?, params.parsed("span")?.unwrap_or(Step::Fine.kept_ms()));
     let (keyspace, names) = (params.parsed::<String>("keyspace")?, params.parsed::<String>("series")?);
+    let split = split_columns(&mut params)?;
     params.finish()?;
     let known = || COLUMNS.iter().map(|it| it.0).chain([BY_NODE, BY_KEYSPACE]);
     if names.iter().flat_map(|it| it.split(',')).any(|name| known().all(|it| it != name)) {
@@ -90,19 +92,34 @@ fn series_of(history: &SharedStore, now: Now, node: Option<NodeId>, mut params: 
     let grid = Grid::new(&store, source, store.time(now), range);
     let rows = grid.rows(source);
     let columns = COLUMNS.iter().enumerate().filter(|it| wants(it.1.0));
-    let nodes = store.nodes(grid.step).filter(|_| wants(BY_NODE) && store.is_small() && node.is_none());
-    let nodes = nodes.map(|node| (node.to_string(), array(&grid.rows(Source::Node(node)), REQUESTS)));
+    let has_nodes = store.is_small() && node.is_none();
+    let of_nodes = |column: usize, is_wanted: bool| {
+        let nodes = store.nodes(grid.step).filter(|_| is_wanted && has_nodes);
+        fields(nodes.map(|node| (node.to_string(), array(&grid.rows(Source::Node(node)), column))))
+    };
     let keyspaces = if wants(BY_KEYSPACE) { keyspaces(&grid, keyspace.as_deref()) } else { "{}".to_owned() };
     let body = fields([
         ("step_ms", grid.step.ms().to_string()),
         ("first_ms", grid.first.to_string()),
         ("until_ms", grid.last.to_string()),
         ("series", fields(columns.map(|(at, column)| (column.0, array(&rows, at))))),
-        (BY_NODE, fields(nodes)),
+        (BY_NODE, of_nodes(REQUESTS, wants(BY_NODE))),
+        ("by_node", fields(split.into_iter().map(|(at, name)| (name, of_nodes(at, true))))),
         (BY_KEYSPACE, keyspaces),
         ("unsaved", Value::from(store.trouble.as_deref()).to_string()),
     ]);
     Ok(Next::Respond(Response::new(200, "application/json", body)))
+}
+
+/// Takes the parameter `by_node`: the columns that are wanted for each node, by position and name.
+fn split_columns(params: &mut Params) -> Result<BTreeMap<usize, &'static str>, Response> {
+    let names = params.parsed::<String>("by_node")?;
+    let all = || COLUMNS.iter().map(|it| it.0);
+    let find = |name: &str| {
+        let found = all().enumerate().find(|it| it.1 == name);
+        found.ok_or_else(|| wrong(&format!("by_node takes {}", all().collect::<Vec<_>>().join(", "))))
+    };
+    names.iter().flat_map(|it| it.split(',')).map(find).collect()
 }
 
 /// The series of the keyspace `only`, or else of the largest keyspaces, as JSON.

@@ -58,12 +58,8 @@ pub(super) fn of_table(before: &Table, now: &Table) -> Vec<Deed> {
     }
     deeds.extend(now.losses.keys().flat_map(|&id| of_loss(before, now, id)));
     if before.level != now.level {
-        deeds.push(Deed::new(
-            "upgrade",
-            "finish",
-            ("upgraded", "the cluster"),
-            &format!(" to level {}", now.level),
-        ));
+        let deed = Deed::new("upgrade", "finish", ("finished", "the upgrade"), "");
+        deeds.push(deed.because("no server can go back to the earlier release".to_owned()));
     }
     if before.managers.addrs != now.managers.addrs {
         let deed = Deed::new("manager", "managers", ("changed", "the group of managers"), "");

@@ -1,4 +1,7 @@
 //! The columns of a node's row: how each is measured, and how rows add up over nodes and over time.
+//!
+//! Rows hold no histograms. So the cluster's latency is that of its slowest node, and a minute's p99 is the highest p99
+//! of its steps.
 
 use super::entry::{Row, Step};
 use crate::history::limits::FORECAST_ROWS_MIN;
@@ -75,7 +78,7 @@ pub(crate) const COLUMNS: &[Column] = &[
     ("write_p99_us", Peak, |it| it.quantile(0.99, |it| &it.work.writes)),
     ("sync_p50_us", Most, |it| it.quantile(0.5, |it| &it.process.syncs)),
     ("sync_p99_us", Peak, |it| it.quantile(0.99, |it| &it.process.syncs)),
-    ("cpu_percent", Rate, |it| Some(it.rate(|it| it.process.cpu_us)? / 1e4)),
+    ("cpu_percent", Rate, |it| it.cpu_percent()),
     ("resident_bytes", Sum, |it| Some(it.now.process.resident_bytes as f32)),
     ("log_bytes", Sum, |it| Some(it.now.node.log_bytes as f32)),
     ("disk_used_percent", Most, |it| {
@@ -93,6 +96,16 @@ pub(crate) const COLUMNS: &[Column] = &[
     ("elections", Rate, |it| it.rate(|it| it.node.strong.elections)),
     ("transactions", Rate, |it| it.rate(|it| it.node.strong.transactions)),
     ("transactions_aborted", Rate, |it| it.rate(|it| it.node.strong.runs_aborted)),
+    ("busiest_cpu_percent", Most, |it| it.cpu_percent()),
+    // 100 is the amount from which the node refuses puts. The cache is left out, since it shrinks to make room.
+    ("memory_used_percent", Most, |it| {
+        let memory = &it.now.node.memory;
+        (memory.used_bytes_max > 0).then(|| 100.0 * memory.used_bytes as f32 / memory.used_bytes_max as f32)
+    }),
+    // The `disk_used_percent` from which the node refuses puts.
+    ("disk_limit_percent", Least, |it| {
+        Some(100.0 - 100.0 * it.now.node.disk.reserve as f32 / it.now.node.disk.size? as f32)
+    }),
 ];
 pub(crate) const REQUESTS: usize = 0;
 const DISK_FREE: usize = 1;
@@ -114,6 +127,11 @@ impl Span<'_> {
         // of it.
         let span_us = self.now.at.micros_since(self.last.at).max(Step::Fine.ms() * 1000);
         Some(more as f32 * 1e6 / span_us as f32)
+    }
+
+    /// The process's CPU time, in percent of one core.
+    fn cpu_percent(&self) -> Option<f32> {
+        Some(self.rate(|it| it.process.cpu_us)? / 1e4)
     }
 
     fn quantile(&self, part: f64, times: fn(&Reading) -> &Histogram) -> Option<f32> {

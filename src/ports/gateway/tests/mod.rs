@@ -485,6 +485,7 @@ const CASES: &[Case] = &[
     ("put", "/v1/cluster/faults", "/v1/cluster/faults", r#"{"partition":[]}"#, Node::Waits, 403),
     ("get", "/v1/history/series", "/v1/history/series?to=0&span=18446744073709551615", "", ONE, 200),
     ("get", "/v1/history/series", "/v1/history/series?series=none", "", ONE, 400),
+    ("get", "/v1/history/series", "/v1/history/series?by_node=keyspaces", "", ONE, 400),
     ("get", "/v1/history/events", "/v1/history/events?trouble=true", "", ONE, 200),
     ("get", "/v1/history/events", "/v1/history/events?limit=0", "", ONE, 400),
     ("get", "/v1/events", "/v1/events", "", ONE, 200),
