@@ -6,7 +6,7 @@ use crate::common::wait_until;
 use crate::http::{addr_of, http};
 
 #[test]
-fn a_newcomer_replaces_a_dead_node_from_its_finding() {
+fn a_newcomer_replaces_a_dead_node_from_the_overview() {
     let Some(browser) = browser() else { return };
     browser.run_first(HURRY);
     let mut cluster = Cluster::new(3, 3);
@@ -14,7 +14,8 @@ fn a_newcomer_replaces_a_dead_node_from_its_finding() {
     let dead = number(&cluster, &cluster.nodes[2]);
     cluster.nodes.pop().unwrap().kill();
     browser.open(&format!("http://{}/", addr_of(&mut cluster.nodes[0])));
-    browser.press(&format!("Replace node {dead}"));
+    browser.press(&format!("Replace node {dead}…"));
+    browser.wait_for(".ask .notice", "start the node again instead. It has been down for ");
     browser.wait_for("pre.start", &format!("gtstore-storage --manual --manager {}", cluster.manager.addr()));
     cluster.add_node_in(&cluster.path("new"), &["--manual"]);
     browser.wait_for(".ask", "Node 4 is ready to join");
@@ -55,7 +56,8 @@ fn only_the_plan_that_was_seen_is_applied_and_an_upgrade_is_finished() {
     for text in ["Finish", "Finish the upgrade"] {
         browser.press(text);
     }
-    browser.wait_for(".view", "at level 11");
+    browser.wait_for(".view", "none under way");
+    assert!(!browser.text(".view").contains("level"), "{}", browser.text(".view"));
     browser.press("Network");
     browser.wait_for(".matrix", "ms");
 }

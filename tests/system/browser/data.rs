@@ -4,6 +4,7 @@ use super::{browser, driver::Browser, open_cluster, photograph};
 use crate::common::cluster::Cluster;
 use crate::common::process::Port;
 use crate::common::wait_until;
+use crate::http::addr_of;
 use crate::http::client::Http;
 use crate::redis::client::Client;
 use crate::redis::files::{content, fill, run, says};
@@ -49,6 +50,40 @@ fn a_keyspace_is_made_filled_browsed_exported_and_deleted() {
     changes_renames_and_deletes_the_keyspace(&browser);
     tells_of_all_that_an_import_leaves_out(&browser, &cluster, &page);
     assert_eq!(browser.run(OVERFILL, &[]), json!([true, true, 60000, "u:22222:0"]));
+}
+
+#[test]
+fn keys_are_added_without_replacing_any_and_are_listed_by_name() {
+    let Some(browser) = browser() else { return };
+    let mut cluster = Cluster::new(1, 1);
+    cluster.create_strong("app", Durability::Os);
+    let mut store = cluster.store_in("app", 0);
+    for key in ["user:10", "user:9", "queue:mail", "cache:page"] {
+        store.put(key, "old").unwrap();
+    }
+    browser.open(&format!("http://{}/#/data/keys?keyspace=app", addr_of(&mut cluster.nodes[0])));
+    browser.press("New key");
+    browser.fill("//dialog//input[@name='key']", "queue:mail");
+    browser.fill("//dialog//textarea", "new");
+    browser.press("Create the key");
+    browser.wait_for(".ask [role=alert]", "The key queue:mail exists already");
+    assert_eq!(store.get("queue:mail").unwrap().value().unwrap(), "old");
+    browser.fill("//dialog//input[@name='ttl']", "1000");
+    browser.fill("//dialog//input[@name='key']", "events\n");
+    browser.wait_for(".editor .note", ", expires ");
+    assert_eq!(store.get("events").unwrap().value().unwrap(), "new");
+
+    browser.press("New key");
+    browser.type_keys("tags\tSe");
+    browser.press("Create the key");
+    browser.wait_for("[aria-label='New set tags']", "SADD");
+    browser.type_keys("red");
+    browser.press("Create");
+    browser.wait_for(".collection", "Set with 1 member");
+    browser.wait_for(".keys", "≈");
+    let names = "return [...document.querySelectorAll('.keys span')].map((it) => it.title)";
+    let wanted = json!(["cache:page", "events", "queue:mail", "tags", "user:", "user:9", "user:10"]);
+    assert_eq!(browser.run(names, &[]), wanted);
 }
 
 fn dry_run(browser: &Browser, file: &str) {

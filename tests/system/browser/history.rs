@@ -8,7 +8,7 @@ use crate::http::client::Http;
 use crate::http::{addr_of, http};
 use crate::rights::Closed;
 use gtstore_protocol::ring::Durability;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs;
 
 /// Fires mouse events on the first chart, each at a share of its width.
@@ -71,6 +71,38 @@ fn the_past_stays_as_it_was_when_a_node_dies_and_the_failure_is_marked() {
     browser.run(MOUSE, &["mouseenter 0.2", "mousemove 0.2", "mousedown 0.2", "mousemove 0.9", "mouseup 0.9"]);
     browser.wait_for(".range", " to ");
     assert!(browser.run("return location.hash", &[]).to_string().contains("from="));
+}
+
+#[test]
+fn cpu_memory_and_disk_have_a_line_for_each_node_and_one_for_the_limit() {
+    let Some(browser) = browser() else { return };
+    browser.run_first(HURRY);
+    let mut cluster = Cluster::new(2, 2);
+    cluster.add_node(&["--memory-bytes", "128MiB", "--disk-quota-bytes", "1GiB"]);
+    let small = number(&cluster, &cluster.nodes[2]).to_string();
+    let step = wait_until("a step of all nodes", || {
+        let step = series(&mut cluster.manager, "&by_node=memory_used_percent,disk_limit_percent");
+        (step["series"]["nodes_reporting"][0] == 3).then_some(step)
+    });
+    let of = |name: &str, node: &str| step["by_node"][name][node][0].as_f64().unwrap();
+    assert!(of("memory_used_percent", &small) > of("memory_used_percent", "1"), "{step}");
+    assert_eq!(step["series"]["memory_used_percent"], step["by_node"]["memory_used_percent"][&small]);
+    assert!((50.0..100.0).contains(&of("disk_limit_percent", &small)), "{step}");
+
+    let lines = "const cards = [...document.querySelectorAll('.card')];\
+        const card = cards.find((it) => it.querySelector('h2')?.textContent === arguments[0]);\
+        return [...card?.querySelectorAll('.u-label') ?? []].map((it) => it.textContent)";
+    for (path, wanted) in [
+        ("metrics", json!(["Time", "Node 1", "Node 2", "Node 3", "Limit"])),
+        ("metrics?node=2", json!(["Time", "Node 2", "Limit"])),
+    ] {
+        open(&browser, &mut cluster.manager, path);
+        for title in ["CPU", "Memory in use", "Disk in use"] {
+            wait_until(title, || (browser.run(lines, &[title]) == wanted).then_some(()));
+        }
+    }
+    open(&browser, &mut cluster.manager, "");
+    browser.wait_for(&format!(".nodes a[href='#/cluster/nodes/{small}'] .gauges"), "Memory");
 }
 
 #[test]

@@ -2,14 +2,17 @@
 
 use super::{HURRY, SCREENS, browser, driver::Browser, number, photograph};
 use crate::common::cluster::Cluster;
-use crate::common::process::Port;
+use crate::common::process::{Port, Server};
 use crate::common::wait_until;
 use crate::http::addr_of;
+use crate::redis::client::Client;
 use gtstore_protocol::ring::Durability;
+use serde_json::json;
 
 /// Whether a part of the selector's element is seen only by scrolling it.
 const CLIPPED: &str = "const it = document.querySelector(arguments[0]);\
     return it.scrollWidth > it.clientWidth || it.scrollHeight > it.clientHeight";
+const COUNT: &str = "return document.querySelectorAll(arguments[0]).length";
 
 #[test]
 fn every_view_tells_of_a_partition_and_of_a_dead_node() {
@@ -44,13 +47,62 @@ fn every_view_tells_of_a_partition_and_of_a_dead_node() {
     wait_until("contact", || (!browser.text("#contact").contains("does not answer")).then_some(()));
 }
 
+#[test]
+fn two_dead_nodes_are_one_cause_with_the_safe_step_first() {
+    let Some(browser) = browser() else { return };
+    browser.run_first(HURRY);
+    let mut cluster = Cluster::new(5, 3);
+    cluster.create_strong("accounts", Durability::Os);
+    let dead = [3, 4].map(|at| number(&cluster, &cluster.nodes[at]));
+    cluster.nodes[3..].iter_mut().for_each(Server::kill);
+    browser.open(&format!("http://{}/", addr_of(&mut cluster.manager)));
+    browser.wait_for(".cause", "have been down for ");
+    browser.wait_for(".verdict .effect", "% of the keys in keyspace accounts");
+    wait_until("one cause", || (browser.run(COUNT, &[".causes li"]) == 1).then_some(()));
+    browser.wait_for(".step", "Next step");
+    for node in dead {
+        browser.wait_for(".step + .step.last", &format!("Replace node {node}…"));
+        browser.wait_for(&format!(".nodes a[href='#/cluster/nodes/{node}']"), "down for ");
+    }
+    assert_eq!(browser.run(COUNT, &[".verdict :is(.main, .remedy, details[open])"]), 0);
+    photograph(&browser, "overview-two-down");
+
+    browser.run("document.querySelector('.causes summary').click()", &[]);
+    let before = browser.text(".cause");
+    wait_until("a later poll", || (browser.text(".cause") != before).then_some(()));
+    assert_eq!(browser.run(COUNT, &[".causes details[open]"]), 1, "a poll has folded the consequences");
+    browser.press("Show nodes");
+    browser.wait_for(&format!(".machines tbody tr:nth-child({})", dead[0]), "down for ");
+    browser.press("Ring");
+    browser.wait_for(".copies", "1 of 3 copies");
+    let colours = "const swatches = [...document.querySelectorAll('.ring .swatch')];\
+                   return new Set(swatches.map((it) => it.style.background)).size";
+    assert_eq!(
+        browser.run(colours, &[]),
+        4,
+        "each node that is up has its own colour, and the others are grey"
+    );
+}
+
+#[test]
+fn the_ring_of_a_keyspace_that_is_together_has_only_its_own_nodes() {
+    let Some(browser) = browser() else { return };
+    let mut cluster = Cluster::new(4, 3);
+    assert_eq!(Client::of(&mut cluster.nodes[0]).ask("SET k v"), "OK");
+    browser.open(&format!("http://{}/#/cluster/ring?keyspace=redis-0", addr_of(&mut cluster.nodes[0])));
+    browser.wait_for(".ring option:checked", "redis-0");
+    let sectors =
+        "return [...document.querySelectorAll('[data-head=Sectors]')].map((it) => it.textContent).sort()";
+    assert_eq!(browser.run(sectors, &[]), json!(["0", "64", "64", "64"]));
+}
+
 fn shows_a_partition(browser: &Browser, page: &str) {
     browser.open(&format!("{page}#/cluster/faults"));
     for text in ["Node 1", "Node 2", "Cut them off", "Yes, cut them off"] {
         browser.press(text);
     }
     browser.wait_for("tbody tr", "nodes 3 and 4");
-    let verdict = "split into {1, 2} and {3, 4}: each side refuses the strong keys of keyspace accounts";
+    let verdict = "On each side, reads and writes are refused for 50% of the keys in keyspace accounts.";
     shows_everywhere(browser, page, ("Unavailable", verdict), (1, "partitioned"));
     browser.open(&format!("{page}#/data"));
     browser.wait_for("tbody", "keys refused");
@@ -67,9 +119,10 @@ fn shows_a_partition(browser: &Browser, page: &str) {
 }
 
 fn shows_a_dead_node(browser: &Browser, page: &str, node: u32) {
-    let verdict = format!("Node {node} is down: all keys are served; 48 sectors have 2 of 3 copies.");
+    let verdict = "All keys are served. 75% of the keys are down to 2 copies.";
     browser.resize(SCREENS[2].1, SCREENS[2].2);
-    shows_everywhere(browser, page, ("Degraded", &verdict), (node, "down"));
+    shows_everywhere(browser, page, ("Degraded", verdict), (node, "down"));
+    browser.wait_for("#trouble", &format!("Node {node} has been down for "));
     browser.open(&format!("{page}#/data/keyspaces"));
     browser.wait_for(".view", &format!("estimates: no answer from node {node}."));
     browser.wait_for("td[data-head='Keys']", "≈ 0");
@@ -77,8 +130,8 @@ fn shows_a_dead_node(browser: &Browser, page: &str, node: u32) {
     browser.wait_for(".copies", "48 sectors have 2 of 3 copies");
     assert_eq!(browser.run(CLIPPED, &[".ring .table"]), false);
     browser.open(&format!("{page}#/"));
-    browser.wait_for(".findings", "is down");
-    assert_eq!(browser.run(CLIPPED, &[".findings"]), false);
+    browser.wait_for(".causes", "has been down for ");
+    assert_eq!(browser.run(CLIPPED, &[".causes"]), false);
     let has_sign = "const shape = document.querySelector('#icon-warn path').getAttribute('d');\
                     return decodeURIComponent(document.getElementById('favicon').href).includes(shape)";
     wait_until("the warning as the icon", || (browser.run(has_sign, &[]) == true).then_some(()));

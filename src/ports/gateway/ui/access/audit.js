@@ -55,9 +55,9 @@ const recorded = (keyspaces) => `Reads and writes are recorded in ${keyspaces.jo
 
 /** @param {AuditPage} page */
 function lines({ entries, missing, cut }) {
-  const gaps = missing.map((server) => `${serverName(server)}: ${server.why}.`).join(" ");
+  const gaps = missing.map((server) => `${serverName(server)} (${server.why})`).join(", ");
   return [
-    gaps && notice("warn", el("strong", null, "The lines of some servers are missing. "), gaps),
+    gaps && notice("warn", el("strong", null, "The lines of these servers are missing: "), gaps, "."),
     entries.length ? table("Audit", entries, COLUMNS) : empty("No lines.", "Nothing that was recorded matches."),
     cut && notice("warn", "This millisecond may have more lines. Narrow the search, or run gtstore audit."),
   ];

@@ -7,7 +7,7 @@ import { known, refresh } from "../core/poll.js";
 import { confirmAction } from "../parts/confirm.js";
 import { el, fill, update } from "../parts/dom.js";
 import { table } from "../parts/table.js";
-import { badge, card, code, empty, note, notice, refusalNotice } from "../parts/widgets.js";
+import { badge, card, empty, note, notice, refusalNotice } from "../parts/widgets.js";
 import { filterField, PROTOCOLS, servers, silence } from "./parts.js";
 
 /** From this many bytes of unread replies on, a client is marked. */
@@ -34,7 +34,7 @@ export function clients(page) {
     shown.sort((a, b) => selector(a).localeCompare(selector(b), "en", { numeric: true }));
     if (!shown.length) return update(rows, empty("No client matches."));
     const list = table("Clients", shown, [
-      { head: "Address", kind: "wide", cell: (it) => code(it.addr ?? "") },
+      { head: "Address", kind: "wide", cell: (it) => el("code.whole", null, it.addr) },
       shown.some((it) => it.user) && { head: "User", cell: (it) => it.user },
       { head: "Protocol", cell: protocol },
       { head: "Connections", kind: "number", cell: (it) => count(it.connections) },

@@ -6,6 +6,7 @@ import { capital, counted, nodes } from "../core/format.js";
 import { keyAddress, keyPath, keyText } from "../core/keys.js";
 import { inform } from "../parts/dialog.js";
 import { el, VERBATIM } from "../parts/dom.js";
+import { memberOf } from "../parts/health.js";
 import { code, link, notice } from "../parts/widgets.js";
 
 export const PROTOCOLS = { native: "native", http: "HTTP", redis: "Redis" };
@@ -34,6 +35,10 @@ export function servers(ids) {
  * @param {Maybe<Canvassed>} told */
 export function silence(told) {
   if (!told?.silent.length) return null;
+  const ids = told.silent.map(({ node }) => node);
+  if (ids.every((id) => memberOf(id)?.state === "down")) {
+    return notice("warn", `This leaves out ${servers(ids)}, which ${ids.length > 1 ? "are" : "is"} down.`);
+  }
   const [{ node, why }, ...others] = told.silent;
   const more = others.length > 0 && ` Also left out: ${servers(others.map((it) => it.node))}.`;
   return notice("warn", `${capital(servers([node]))} is left out: ${why}.`, more);

@@ -1,17 +1,17 @@
 // The table of answered requests, slow or followed, and the trace of one's key.
 
-import { capital, count, latency, moment, nodeName, UNKNOWN } from "../core/format.js";
+import { capital, count, latency, moment, nodeMention, UNKNOWN } from "../core/format.js";
 import { keyAddress } from "../core/keys.js";
 import { copies } from "../data/copies.js";
 import { el } from "../parts/dom.js";
 import { table } from "../parts/table.js";
-import { badge, link, note } from "../parts/widgets.js";
+import { badge, note } from "../parts/widgets.js";
 import { keyLink, placeOf, PROTOCOLS, showDetails } from "./parts.js";
 
 const AWAITED = { log_write: "its log's write or sync", disk_read: "a read from its disk", timer: "a timeout" };
 
 /** @param {number} id */
-const nodeLink = (id) => link(`#/cluster/nodes/${id}`, `node\u00a0${nodeName(id)}`);
+const nodeLink = (id) => el("a.whole", { href: `#/cluster/nodes/${id}` }, nodeMention(id));
 
 /** @param {Children} first @param {Child} second */
 const twoLines = (first, second) => el("div.two-lines", null, el("span", null, first), el("small", null, second));
@@ -30,7 +30,7 @@ export const requestTable = (caption, requests) =>
 
 /** @param {TimedRequest} it */
 const client = (it) =>
-  twoLines([it.user && `${it.user}, `, PROTOCOLS[it.protocol]], el("span.addr", null, it.addr));
+  twoLines([it.user && `${it.user}, `, PROTOCOLS[it.protocol]], el("span.whole", null, it.addr));
 
 /** @param {TimedRequest} it */
 const command = (it) =>
@@ -40,7 +40,7 @@ const command = (it) =>
 function wait({ awaited, awaited_node: peer, node, coordinator, batch, stall_us: stall }) {
   const more = [
     stall && `its process stalled for ${latency(stall)}`,
-    coordinator && coordinator !== node && `forwarded to node ${nodeName(coordinator)}`,
+    coordinator && coordinator !== node && `forwarded to ${nodeMention(coordinator)}`,
     batch > 1 && `in a batch of ${count(batch)}`,
   ];
   const what = awaited === "node" ? nodeLink(peer ?? 0) : awaited && AWAITED[awaited];

@@ -1,4 +1,6 @@
 // The hottest and the largest keys. The nodes look for them only while somebody asks.
+//
+// This page reads no key, because each read would show up among the hottest keys.
 
 import { bytes, counted, rate, span } from "../core/format.js";
 import { el, update } from "../parts/dom.js";
@@ -38,10 +40,11 @@ function hottest({ hot, over_ms: over }) {
 function largest({ large, measured, complete }) {
   if (!large.length) return empty(complete ? "There are no keys." : "Measuring…");
   return [
-    note(`Among ${counted(measured, "key")}${complete ? "" : " measured so far"}, by the size of one copy.`),
+    note(`Among ${counted(measured, "key")}${complete ? "" : " measured so far"}, by the stored bytes of one copy.`),
     table("Largest keys", large, [
       { head: "Key", kind: "wide", cell: keyLink },
       { head: "Size", cell: (it) => meter(it.bytes, large[0].bytes, bytes(it.bytes)) },
     ]),
+    note("A collection counts with its index here. The list of keys and MEMORY USAGE estimate only its elements."),
   ];
 }

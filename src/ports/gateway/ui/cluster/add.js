@@ -1,10 +1,12 @@
 // Add and Replace: dialogs that show how to start a new node, notice when it is there, and go on to the plan.
+//
+// The new node is started with --manual, so that its share is reviewed before it joins.
 
 import { capital, nodeName, nodes, nodeWord } from "../core/format.js";
 import { follow, known } from "../core/poll.js";
 import { el, update } from "../parts/dom.js";
 import { askForm, field } from "../parts/form.js";
-import { nodeLabel } from "../parts/health.js";
+import { downFor, nodeLabel } from "../parts/health.js";
 import { notice, optionsOf } from "../parts/widgets.js";
 import { join } from "./actions.js";
 import { startCommand } from "./newcomer.js";
@@ -78,7 +80,11 @@ export function replace(node) {
     });
   }
 
-  const hint = el("p", null, "If its data directory is intact, start it again. Replace it if it is lost for good.");
+  const hint = notice(
+    "warn",
+    el("strong", null, "If its data directory is intact, start the node again instead. "),
+    `It has been down${downFor(node)}, and catches up by itself when it returns. A replaced node can never return.`,
+  );
   const fields = [hint, field("Rebuild its copies on", heir, spare), start.node, status];
   return askLive({ title: `Replace node ${nodeName(node)}`, fields, submit }, draw);
 }

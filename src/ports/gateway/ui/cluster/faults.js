@@ -58,10 +58,10 @@ export function faults(page) {
  * process could not be asked to start again. */
 function processes() {
   const commands = facts({
-    "Kill node 2": code("kill 2"),
-    "Start it again": code("restart 2"),
-    "Pause it": code("pause 2"),
-    "Let it go on": code("resume 2"),
+    "Kill a node": code("kill NODE"),
+    "Start it again": code("restart NODE"),
+    "Pause it": code("pause NODE"),
+    "Let it go on": code("resume NODE"),
   });
   const how = ["To stop its process, type these at the prompt of ", code("gtstore dev"), "."];
   const words = note("To the other nodes, one that is cut off looks paused. ", how);
@@ -77,7 +77,7 @@ function nodeTable(members) {
   };
   return table("Nodes to cut off", members, [
     { head: "Node", cell: ({ id }) => el("label", null, el("input", { type: "checkbox", value: id }), nodeLabel(id)) },
-    { head: "State", cell: ({ id }) => nodeState(id) },
+    { head: "State", cell: ({ id }) => nodeState(id, false) },
     { head: "Ignores", cell: drops },
   ]);
 }

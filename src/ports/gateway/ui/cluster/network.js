@@ -2,7 +2,7 @@
 
 import { capital, counted, latency, nodeName, nodes } from "../core/format.js";
 import { el, update } from "../parts/dom.js";
-import { nodeLink, nodeState, noNodes } from "../parts/health.js";
+import { memberOf, nodeLabel, nodeLink, nodeState, noNodes } from "../parts/health.js";
 import { table } from "../parts/table.js";
 import { badge, card, empty, facts, note } from "../parts/widgets.js";
 
@@ -85,20 +85,24 @@ function matrix(rows, isRoomy, slowUs) {
   function cell({ observer, id, seen, us }) {
     if (id === observer) return el("td");
     const [level, mark] = CELLS[seen] ?? ["bad", "✕"];
-    const from = observer ? `Node ${nodeName(observer)}` : "Manager";
+    const from = observer ? nodeLabel(observer) : "Manager";
     const title = `${from} to node ${nodeName(id)}: ${us ? latency(us) : seen}`;
     const pace = us ? (us >= slowUs ? ".slow" : ".timed") : "";
-    return el(`td.${level}${pace}`, { title, "aria-label": isRoomy && title }, isRoomy && (us ? latency(us) : mark));
+    // On a phone the unit may go to a second line.
+    const text = us ? latency(us).replace("\u00a0", " ") : mark;
+    return el(`td.${level}${pace}`, { title, "aria-label": isRoomy && title }, isRoomy && text);
   }
   const step = isRoomy ? 1 : Math.ceil(rows[0].length / 10);
+  // A name has no room beside the picture. There a cell's tooltip and the tables name the nodes.
+  const number = (/** @type {number} */ id) => !memberOf(id)?.name && `${id || "M"}`;
   /** @param {number} id @param {number} at */
-  const tick = (id, at) => at % step === 0 && el("span", null, isRoomy ? nodeName(id) : `${id || "M"}`);
+  const tick = (id, at) => at % step === 0 && el("span", null, isRoomy ? nodeName(id) : number(id));
   /** @param {number} id */
-  const name = (id) => (id ? [nodeLink(id), " ", nodeState(id)] : "Manager");
+  const name = (id) => (id ? [nodeLink(id), " ", nodeState(id, false)] : "Manager");
   const lines = rows.map((row, at) =>
     el("tr", null, el("th", { scope: "row" }, (isRoomy ? name : tick)(row[0].observer, at)), row.map(cell)),
   );
-  const heads = [isRoomy && "hears node", ...rows[0].map(({ id }, at) => tick(id, at))];
+  const heads = [isRoomy && "hears", ...rows[0].map(({ id }, at) => tick(id, at))];
   const head = el("thead", null, el("tr", null, heads.map((it) => el("th", { scope: "col" }, it))));
   const whole = el("table", { "aria-hidden": !isRoomy && "true" }, head, el("tbody", null, lines));
   return el(isRoomy ? "div.matrix.sights" : "div.matrix.sights.dense", null, whole);

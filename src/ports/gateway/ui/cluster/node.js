@@ -1,13 +1,14 @@
-// The page of one node: its findings, load, storage, process and events.
+// The page of one node: its trouble, load, storage, process and events.
 
 import { remember } from "../core/address.js";
 import { bytes, count, latency, nodes, percent, rate, seconds, span } from "../core/format.js";
 import { hasRole } from "../core/rights.js";
 import { followHistory } from "../core/series.js";
+import { causeList } from "../parts/causes.js";
 import { chart } from "../parts/chart.js";
 import { el, update } from "../parts/dom.js";
 import { eventLog } from "../parts/event-log.js";
-import { diskMeter, findingList, isReplaceable, machines, nodeLabel, nodeState } from "../parts/health.js";
+import { diskMeter, isReplaceable, machines, nodeLabel, nodeState } from "../parts/health.js";
 import { card, empty, facts, figure, link } from "../parts/widgets.js";
 import { drain, join, weigh } from "./actions.js";
 import { replace } from "./add.js";
@@ -24,10 +25,11 @@ export function node(page) {
   const id = Number(page.path);
   const [top, bottom, log, lines] = [el("div.stack"), el("div.columns"), el("div"), chart(page, { format: rate })];
   const more = link(`#/activity/events?node=${id}`, "All its events");
-  const history = el("div.columns", null, card("Requests a second", null, lines.node), card("Events", more, log));
+  const charts = link(`#/metrics?node=${id}`, "All its charts");
+  const history = el("div.columns", null, card("Requests a second", charts, lines.node), card("Events", more, log));
   page.root.append(top, history, bottom);
 
-  // The Replace button of a health finding links here with `do=replace`.
+  // The Replace button of a cause links here with `do=replace`.
   let wantsReplace = page.query.get("do") === "replace";
   remember({ do: null });
 
@@ -38,13 +40,14 @@ export function node(page) {
     if (!machine) return update(top, empty(`There is no node ${page.path}.`, link("#/cluster/nodes", "All nodes")));
     if (wantsReplace && known.nodes && isReplaceable(id)) attempt(() => replace(id));
     if (known.nodes) wantsReplace = false;
-    const findings = health.findings.filter((finding) => finding.node === id);
+    const causes = causeList(health, id);
+    const offersReplace = causes && causes.querySelector("[href$='do=replace']");
     update(
       top,
-      el("div.buttons.node", null, el("h2", null, nodeLabel(id)), nodeState(id), actions(machine)),
+      el("div.buttons.node", null, el("h2", null, nodeLabel(id)), nodeState(id), !offersReplace && actions(machine)),
       stagedNotice(health),
-      findings.length > 0 && card("Findings", null, findingList(findings)),
-      el("div.tiles", null, figures(machine).map((it) => el("div.tile", null, it))),
+      causes && card("What to do", null, causes),
+      machine.state !== "down" && el("div.tiles", null, figures(machine).map((it) => el("div.tile", null, it))),
     );
     update(bottom, storageCard(machine), networkCard(machine, health));
   });
@@ -66,7 +69,7 @@ function actions({ id, state, membership }) {
     null,
     stays && membership === "waiting" && actionButton("Join", () => join([id]), ".main"),
     stays && [actionButton("Weight", () => weigh(id)), actionButton("Drain", () => drain(id), ".danger")],
-    isReplaceable(id) && actionButton("Replace", () => replace(id), ".danger"),
+    isReplaceable(id) && actionButton("Replace…", () => replace(id), ".danger"),
   );
 }
 

@@ -5,7 +5,9 @@ import { bytes, count, latency, nodes as named, percent, rate, seconds, span, UN
 import { known } from "../core/poll.js";
 import { hasRole } from "../core/rights.js";
 import { el, update, VERBATIM } from "../parts/dom.js";
-import { diskMeter, diskShare, machines, nodeLabel, nodeLink, nodeState, noNodes } from "../parts/health.js";
+import {
+  diskMeter, diskShare, machines, NEAR_LIMIT, nodeLabel, nodeLink, nodeState, noNodes,
+} from "../parts/health.js";
 import { table } from "../parts/table.js";
 import { button, card, empty, note, notice } from "../parts/widgets.js";
 import { balance, join, repair } from "./actions.js";
@@ -19,12 +21,12 @@ import { managersCard, upgradeCard, versionOf } from "./upgrade.js";
 
 /** With more nodes than this the list has a filter and an order, and shows this many at first. */
 const ROWS = 12;
-/** The highest comes first.
+/** The highest comes first. Equal nodes stay in the order of their names.
  * @type {Record<string, (machine: Machine) => Maybe<number>>} */
 const ORDERS = {
   trouble: ({ id, state, membership }) =>
     state !== "up" ? 2 : Number(membership !== "normal" || known.health?.findings.some(({ node }) => node === id)),
-  number: ({ id }) => -id,
+  name: () => 0,
   requests: ({ row }) => row?.ops_per_second,
   p99: ({ row }) => row?.p99_us,
   CPU: ({ row }) => row?.cpu_percent,
@@ -101,36 +103,43 @@ function nameCell({ id, row, weight }) {
   return el("span.named", null, nodeLink(id), el("small", null, details.filter(Boolean).join(", ")));
 }
 
-/** Marks a figure that a finding of this kind is about.
- * @param {number} id @param {string} kind @param {string} text */
-const flagged = (id, kind, text) =>
-  known.health?.findings.some((it) => it.node === id && it.kind === kind) ? el("mark", null, text) : text;
+/** Marks a figure that a finding of one of these kinds is about.
+ * @param {number} id @param {string[]} kinds @param {string} text */
+const flagged = (id, kinds, text) =>
+  known.health?.findings.some((it) => it.node === id && kinds.includes(it.kind)) ? el("mark", null, text) : text;
+
+/** @param {Machine} machine */
+const cpuCell = ({ row }) =>
+  (row?.cpu_percent ?? 0) >= 100 * NEAR_LIMIT ? el("mark", null, percent(row?.cpu_percent)) : percent(row?.cpu_percent);
+
+/** @param {Machine} machine */
+const memoryCell = ({ id, row }) => flagged(id, ["memory", "memory_low"], bytes(row?.process?.resident_bytes));
 
 /** @param {Machine[]} all */
 const nodeTable = (all) =>
   table("Nodes", all, [
     { head: "Node", kind: "wide", cell: nameCell },
-    { head: "State", cell: ({ id }) => nodeState(id) },
+    { head: "State", kind: "wide", cell: ({ id }) => nodeState(id) },
     { head: "Version", cell: ({ id }) => versionOf(id) },
     { head: "Uptime", kind: "number", cell: ({ row }) => span(row?.uptime_ms) },
     { head: "Requests/s", kind: "number", cell: ({ row }) => rate(row?.ops_per_second) },
     { head: "p99", kind: "number", cell: ({ row }) => latency(row?.p99_us) },
-    { head: "CPU", kind: "number", hint: "Of one core", cell: ({ row }) => percent(row?.cpu_percent) },
-    { head: "Memory", kind: "number", cell: ({ row }) => bytes(row?.process?.resident_bytes) },
+    { head: "CPU", kind: "number", hint: "Of one core", cell: cpuCell },
+    { head: "Memory", kind: "number", hint: "Resident", cell: memoryCell },
     { head: "Keys", kind: "number", cell: ({ row }) => count(row?.keys) },
     { head: "Hints", kind: "number", hint: "Held for other nodes", cell: ({ row }) => bytes(row?.hint_bytes) },
     {
       head: "Clock",
       kind: "number",
       hint: "Ahead of the median of all clocks",
-      cell: ({ id, clock_offset_ms: ms }) => flagged(id, "clock", ms === null ? UNKNOWN : `${count(ms)} ms`),
+      cell: ({ id, clock_offset_ms: ms }) => flagged(id, ["clock"], ms === null ? UNKNOWN : `${count(ms)} ms`),
     },
     all.some((it) => it.certificate_left_seconds !== null) && {
       head: "Certificate",
       kind: "number",
       hint: "Time until it expires",
       cell: ({ id, certificate_left_seconds: left }) =>
-        flagged(id, "certificate", left === 0 ? "expired" : seconds(left)),
+        flagged(id, ["certificate"], left === 0 ? "expired" : seconds(left)),
     },
     { head: "Disk", kind: "wide", cell: ({ disk }) => diskMeter(disk) },
   ]);

@@ -2,7 +2,7 @@
 /// <reference path="types.d.ts" />
 
 import { refusalOf } from "../core/api.js";
-import { capital } from "../core/format.js";
+import { capital, withNames } from "../core/format.js";
 import { refresh } from "../core/poll.js";
 import { inform } from "../parts/dialog.js";
 import { el } from "../parts/dom.js";
@@ -27,7 +27,7 @@ export function attempt(action) {
 function tellFailure(error) {
   const { status, message } = refusalOf(error);
   const title = status === 0 || status === 504 ? "No answer" : "Not done";
-  inform(title, notice("bad", `${capital(message)}.`));
+  inform(title, notice("bad", `${capital(withNames(message))}.`));
 }
 
 /** A redraw keeps the listener of a button that looks the same, so `value` tells apart those for different nodes.

@@ -1,4 +1,7 @@
 // Stages changes of the membership, shows their plan, and applies only what the user has seen.
+//
+// An action does not begin while other changes are staged, because they would be applied with it. The plan is never
+// polled, because each request runs the manager's planner. The health check lists what is staged.
 
 import { ask, get, Refusal, refusalOf } from "../core/api.js";
 import { bytes, capital, count, counted, percent, sum, withNames } from "../core/format.js";
@@ -39,7 +42,8 @@ const paramsOf = ({ change, node, by, weight }) =>
 const hasOnly = ({ staged }, changes) =>
   staged.every((one) => changes.some((other) => `${paramsOf(one)}` === `${paramsOf(other)}`));
 
-/** What the user agrees to. The epoch is left out, since each move that finishes meanwhile raises it.
+/** What the user agrees to. The epoch is left out, since each move that finishes meanwhile raises it. A node
+ * that fails changes the plan and not the epoch, so the plan is fetched and compared again after a yes.
  * @param {Plan} plan */
 const gist = ({ changes, obstacle, losses, nodes }) =>
   JSON.stringify([changes, obstacle, losses, nodes.map((row) => [row.id, row.state_after, row.sectors_after])]);
@@ -110,7 +114,7 @@ function announce({ moves, note: advice }) {
   if (!advice) return;
   const more = link("#/access/certificates", "Revoke it under Access");
   more.addEventListener("click", () => more.closest("dialog")?.close());
-  inform("Revoke the certificate", notice("warn", advice), hasRole("admin") && more);
+  inform("Revoke the certificate", notice("warn", withNames(advice)), hasRole("admin") && more);
 }
 
 /** @param {Plan} plan @param {Wording} wording @param {boolean} hasChanged */
@@ -161,7 +165,7 @@ function shares({ nodes }) {
 async function discard() {
   /** @type {Plan} */
   const { changes, staged } = await get(PLAN);
-  const effect = `These changes are forgotten, and nothing moves: ${changes.join("; ")}.`;
+  const effect = `These changes are forgotten, and nothing moves: ${withNames(changes.join("; "))}.`;
   const title = "Discard the staged changes?";
   const action = { title, effect, command: "gtstore cluster revert", verb: "Discard them" };
   if (staged.length && (await confirmAction(action))) await takeBack(staged);
@@ -172,5 +176,5 @@ async function discard() {
 export function stagedNotice({ staged }) {
   const reviewAll = actionButton("Review", async () => review(await get(PLAN), () => STAGED), ".main");
   const buttons = hasRole("cluster") && el("div.buttons", null, reviewAll, actionButton("Discard", discard));
-  return staged.length > 0 && notice("info", `Staged, and not applied yet: ${staged.join("; ")}.`, buttons);
+  return staged.length > 0 && notice("info", `Staged, and not applied yet: ${withNames(staged.join("; "))}.`, buttons);
 }

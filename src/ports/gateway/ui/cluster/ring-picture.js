@@ -1,7 +1,6 @@
 // The ring on a canvas: the sectors clockwise from the top, and a track for each node with a mark for each sector that
 // it owns. The rim shows each sector's health, load or first owner.
 
-import { levelOf } from "../parts/health.js";
 import { colour, nodeColour } from "../parts/palette.js";
 
 /** @typedef {import("./sectors.js").Sector} Sector */
@@ -68,10 +67,9 @@ export function drawRing(canvas, scene) {
   pen.fillRect((TRACKS.inner - 0.03) * radius, -0.005 * radius, (1.03 - TRACKS.inner) * radius, 0.01 * radius);
 }
 
-/** The name of the colour of a node's track.
+/** The name of the colour of a node's track. It is the node's colour in the charts, or grey while the node is down.
  * @param {Member} member @param {string} by */
-export const trackColour = ({ id, state }, by) =>
-  by === "owner" ? nodeColour(id) : state === "up" ? "track" : `${levelOf(state)}-fill`;
+export const trackColour = ({ id, state }, by) => (state === "down" && by !== "owner" ? "track" : nodeColour(id));
 
 /** Of many nodes only the chosen one has a track, or else those in trouble or in change.
  * @param {Scene} scene */

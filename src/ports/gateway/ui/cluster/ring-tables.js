@@ -45,7 +45,7 @@ export function sharesTable(scene, toggle) {
     );
   return table("Shares of the nodes", rows, [
     { head: tracked(scene) === scene.members ? "Track, from outside" : "Node", cell: chooser },
-    { head: "State", cell: ({ id }) => nodeState(id) },
+    { head: "State", cell: ({ id }) => nodeState(id, false) },
     { head: "Sectors", kind: "number", cell: ({ owned }) => count(owned) },
     { head: "Share", kind: "number", cell: ({ owned }) => percent((100 * owned) / all.length) },
   ]);

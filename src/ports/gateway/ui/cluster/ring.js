@@ -59,7 +59,7 @@ export function ring(page) {
     const keyspace = known.keyspaces.find(({ name }) => name === wanted) ?? known.keyspaces[0];
     update(keyspaces, keyspaceOptions(known.keyspaces));
     keyspaces.value = keyspace.name;
-    [scene.sectors, scene.members] = [sectorsOf(ring, health, keyspace.n), health.members];
+    [scene.sectors, scene.members] = [sectorsOf(ring, health, keyspace), health.members];
     scene.around = byOwners(scene.sectors);
     if ((scene.sector ?? 0) >= ring.owners.length) {
       choose({ sector: null });
@@ -70,8 +70,10 @@ export function ring(page) {
     update(summary, healthSummary(scene.sectors, health.sides.length > 1));
     update(shares, sharesTable(scene, (id) => choose({ node: scene.node === id ? null : id })));
     const moving = ring.moves.length > 0 && " Purple sectors are moving to that node.";
-    const whom = tracked(scene) === scene.members ? "each" : "the node that you choose, or those in trouble";
-    update(legend, `Sectors are grouped by owners, with a track for ${whom}. The rim shows ${RIMS[scene.by]}.`, moving);
+    const whom = tracked(scene) === scene.members ? "each node" : "the node that you choose, or those in trouble";
+    const isGrey = scene.by !== "owner" && scene.members.some(({ state }) => state === "down");
+    const tracks = `The inner tracks show the sectors of ${whom}.${isGrey ? " A grey track's node is down." : ""}`;
+    update(legend, `The outer ring shows ${RIMS[scene.by]}. ${tracks}`, moving);
   }
   page.follow(["ring", "health", "keyspaces"], draw);
 }

@@ -1,19 +1,22 @@
-// Each sector's owners, load and health, for a keyspace with N copies. Pure.
+// Each sector's owners, load and health, for one keyspace. Pure.
 
 /** @typedef {ReturnType<typeof sectorsOf>[0]} Sector */
 
 /** `reached` counts the owners that are not down; in a partition, on the side that has most of them.
- * @param {Ring} ring @param {Health} health @param {number} n */
-export function sectorsOf(ring, { members, sides }, n) {
+ * @param {Ring} ring @param {Health} health @param {Keyspace} keyspace */
+export function sectorsOf(ring, { members, sides }, { name, n }) {
   const running = members.filter(({ state }) => state !== "down").map(({ id }) => id);
   const groups = (sides.length > 1 ? sides.map((side) => side.nodes) : [running]).map((ids) => new Set(ids));
-  return ring.owners.map((all, id) => {
-    const owners = all.slice(0, n);
+  // A keyspace that is kept together has all its keys on the owners of one sector.
+  const home = new Map(Object.entries(ring.homes)).get(name);
+  return ring.owners.map((_, id) => {
+    const at = home ?? id;
+    const owners = ring.owners[at].slice(0, n);
     const reached = Math.max(...groups.map((group) => owners.filter((owner) => group.has(owner)).length));
     /** @type {Level} */
     const level = reached === n ? "good" : reached > n / 2 ? "warn" : "bad";
     const moves = ring.moves.filter(
-      ({ from, ranges }) => owners.includes(from) && ranges.some(([first, last]) => first <= id && id <= last),
+      ({ from, ranges }) => owners.includes(from) && ranges.some(([first, last]) => first <= at && at <= last),
     );
     return { id, owners, reached, level, moves, load: ring.heat?.[id] ?? 0 };
   });

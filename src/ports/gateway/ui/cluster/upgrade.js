@@ -1,7 +1,7 @@
 // The managers, and the state of a rolling upgrade with its next step.
 
 import { ask } from "../core/api.js";
-import { count, counted, nodes, UNKNOWN, withNames } from "../core/format.js";
+import { counted, nodes, UNKNOWN, withNames } from "../core/format.js";
 import { known } from "../core/poll.js";
 import { hasRole } from "../core/rights.js";
 import { confirmAction } from "../parts/confirm.js";
@@ -42,15 +42,14 @@ export function upgradeCard({ level, step, advice, cautions, servers }) {
   const rows = table("Releases", groups, [
     { head: "Version", cell: ([{ version }]) => version ?? "no answer" },
     { head: "Servers", cell: serverNames },
-    { head: "Newest level", kind: "number", cell: ([first]) => count(first.level_max) },
   ]);
   const finishes = step === "finish" && hasRole("cluster");
   return card(
     "Upgrade",
-    badge(isUnderWay ? "warn" : "good", `${isUnderWay ? "unfinished, " : ""}at level ${count(level)}`),
+    badge(isUnderWay ? "warn" : "good", isUnderWay ? "unfinished" : "none under way"),
     rows,
     cautions.map((text) => notice("warn", withNames(text))),
-    isUnderWay ? notice("info", withNames(advice)) : note("No upgrade is under way."),
+    isUnderWay && notice("info", withNames(advice)),
     finishes && el("div.buttons", null, actionButton("Finish", () => finish(newest), ".main", `${newest}`)),
   );
 }
@@ -66,8 +65,9 @@ function serverNames(servers) {
 /** @param {number} level */
 async function finish(level) {
   const isAgreed = await confirmAction({
-    title: `Raise the cluster to level ${level}?`,
-    effect: "After that no server can step back to the earlier release. The only way back is a backup from before.",
+    title: "Finish the upgrade?",
+    effect: `This turns on the new release's features. After that no server can go back to the earlier release, and the
+      only way back is a backup from before.`,
     command: "gtstore cluster upgrade --finish",
     verb: "Finish the upgrade",
   });

@@ -1,7 +1,7 @@
 // The commands of the prompt: those of `gtstore` that the HTTP API can serve, with the same names and operands.
 
 import { ask, get } from "../core/api.js";
-import { bytes, capital, count, counted, nodeName, nodes, span, withNames } from "../core/format.js";
+import { bytes, capital, count, counted, nodeName, nodes, span } from "../core/format.js";
 import { keyPath, keyRoute, keyText, queryOf, valueText } from "../core/keys.js";
 import { known, refresh } from "../core/poll.js";
 import { hasRole } from "../core/rights.js";
@@ -225,16 +225,17 @@ async function createKeyspace({ args, options }) {
 
 async function health() {
   /** @type {Health} */
-  const { state, verdict, findings } = await get("/v1/cluster/health");
-  return [`${capital(state)}. ${verdict}`, ...findings.map(({ text }) => `  ${withNames(text)}`)].join("\n");
+  const { state, impact, causes } = await get("/v1/cluster/health");
+  const lines = causes.flatMap(({ text, next_step: next }) => [text, `  Next step: ${next}`]);
+  return [`${capital(state)}. ${impact}`, ...lines].join("\n");
 }
 
 async function status() {
   /** @type {[Health, Subjects["nodes"]]} */
-  const [{ members, verdict }, all] = await Promise.all([get("/v1/cluster/health"), get("/v1/cluster/status")]);
+  const [{ members, impact }, all] = await Promise.all([get("/v1/cluster/health"), get("/v1/cluster/status")]);
   const rows = members.map(({ id, state, membership }) => {
     const row = all.nodes.find((it) => it.id === id);
     return [nodeName(id), `${state}, ${membership}`, row?.addr ?? "", count(row?.keys), bytes(row?.bytes)];
   });
-  return `${columns([["Node", "State", "Address", "Keys", "Data"], ...rows])}\n${verdict}`;
+  return `${columns([["Node", "State", "Address", "Keys", "Data"], ...rows])}\n${impact}`;
 }

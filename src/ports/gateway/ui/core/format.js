@@ -25,6 +25,9 @@ export const rate = ifKnown((value) => (value >= 10 ? count(value) : `${Number(v
 /** 33.3 % */
 export const percent = ifKnown((value) => `${value.toFixed(1)}${NEAR}%`);
 
+/** A whole percentage, which is 0 only for nothing: <1 %, 33 % */
+export const share = ifKnown((value) => `${value > 0 && value < 1 ? "<1" : count(value)}${NEAR}%`);
+
 /** 4.10 MiB */
 export const bytes = ifKnown((value) => {
   const unit = Math.min(Math.floor(Math.log2(Math.max(value, 1)) / 10), UNITS.length - 1);
@@ -71,6 +74,13 @@ export function nodeName(id) {
   return /^\d+$/.test(name) || members.some((it) => it.name === name && it.id !== +id) ? `${id} (${name})` : name;
 }
 
+/** A node in a button or a cell: "db2", or else "node 2".
+ * @param {number} id */
+export function nodeMention(id) {
+  const name = nodeName(id);
+  return known.health?.members.some((it) => it.id === id && it.name === name) ? name : `node ${name}`;
+}
+
 /** A node as a word of a command line.
  * @param {number} id */
 export const nodeWord = (id) => (/^\w[\w.-]*$/.test(nodeName(id)) ? nodeName(id) : `${id}`);
@@ -80,6 +90,7 @@ export const nodeWord = (id) => (/^\w[\w.-]*$/.test(nodeName(id)) ? nodeName(id)
  * @param {string} text */
 export const withNames = (text) =>
   text
+    .replace(/\(not node (?=\d+, )/, "(not nodes ")
     .replace(/"[^"]*"|\bnode \d+(?![.-]?\w| \()|\bnodes \d+(, \d+)*(?![.-]?\w| \(| to )/gi, (found) =>
       found.startsWith('"') ? found : found.replace(/\d+/g, nodeName),
     )

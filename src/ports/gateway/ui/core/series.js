@@ -18,7 +18,8 @@ export function followHistory(page, route, params, draw, report) {
   let [asked, awaited, everyMs, turn] = ["", "", 1, 0];
   const stateOf = (/** @type {string} */ path) => {
     const step = Math.floor((known.series?.until_ms ?? 0) / everyMs);
-    return [path, step, known.events?.revision].join();
+    // The nodes' names may arrive after the answer, which must then be drawn again.
+    return [path, step, known.events?.revision, known.health?.members.map(({ name }) => name).join("")].join();
   };
   function ask() {
     const path = `/v1/history/${route}?${queryOf(params())}`;
@@ -41,7 +42,7 @@ export function followHistory(page, route, params, draw, report) {
       report?.(refusalOf(error).message);
     });
   }
-  page.follow(["series", "events"], ask);
+  page.follow(["series", "events", "health"], ask);
   page.until(() => ++turn);
   return ask;
 }

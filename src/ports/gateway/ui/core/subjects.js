@@ -11,10 +11,12 @@ import { setClock } from "./clock.js";
  * @property {(news: any, before: any) => any} [merge]
  */
 
+const NAMES = new Intl.Collator("en", { numeric: true });
+
 /** @type {Record<keyof Subjects, Subject>} */
 export const SUBJECTS = {
   about: { path: "/v1/about", everyMs: 30000, hiddenMs: 300000 },
-  health: { path: "/v1/cluster/health", everyMs: 5000, hiddenMs: 30000 },
+  health: { path: "/v1/cluster/health", everyMs: 5000, hiddenMs: 30000, merge: inOrderOfNames },
   nodes: { path: "/v1/cluster/nodes", everyMs: 3000, merge: withCpu },
   usage: { path: "/v1/cluster/usage", everyMs: 10000 },
   keyspaces: { path: "/v1/keyspaces", everyMs: 30000 },
@@ -39,6 +41,13 @@ export const SUBJECTS = {
   connections: { path: "/v1/activity/clients", everyMs: 4000 },
   backups: { path: "/v1/activity/backups", everyMs: 4000 },
 };
+
+/** Every list of nodes follows this order. The sort is stable, so nodes without a name stay in the order of numbers.
+ * @param {Health} news */
+function inOrderOfNames(news) {
+  news.members.sort((one, other) => NAMES.compare(one.name ?? "", other.name ?? ""));
+  return news;
+}
 
 /** Adds each node's uptime, and its share of a core since the last poll.
  * @param {Subjects["nodes"]} news @param {Subjects["nodes"]} [before] */

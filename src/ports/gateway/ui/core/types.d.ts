@@ -39,7 +39,12 @@ interface About {
 interface Finding { kind: string; node: number | null; text: string; advice: string }
 interface Member {
   id: number; name: string | null; state: string; membership: string;
-  clock_offset_ms: number | null; certificate_left_seconds: number | null;
+  clock_offset_ms: number | null; certificate_left_seconds: number | null; down_seconds: number | null;
+}
+/** `findings` and `consequences` are positions in the health check's findings. */
+interface Cause {
+  kind: string; nodes: number[]; text: string; next_step: string; last_resort: string | null;
+  findings: number[]; consequences: number[];
 }
 interface Manager { addr: string | null; state: string; why: string | null }
 interface Refused { sectors: number; keyspaces: string[] }
@@ -51,6 +56,7 @@ interface Prepared {
 }
 interface Health {
   state: "healthy" | "degraded" | "unavailable"; verdict: string; findings: Finding[]; sides: Side[];
+  impact: string; causes: Cause[];
   members: Member[]; managers: Manager[]; hearing: { observer: number; unheard: Record<string, string> }[];
   level: number | null; level_max: number; moving: number; prepared: Prepared[] | null;
   backup_age_seconds: number | null;
@@ -73,12 +79,14 @@ interface Keyspace {
 }
 interface Ring {
   n: number; owners: number[][]; heat: number[] | null; moves: { from: number; to: number; ranges: number[][] }[];
+  homes: Record<string, number>;
   nodes: { id: number; sectors: number; sectors_percent: number; keys: number | null }[];
 }
 /** Series with one value for each step. The times are the ends of the first and the last step. */
 interface Steps {
   step_ms: number; first_ms: number; until_ms: number; unsaved: string | null;
   series: Record<string, (number | null)[]>; nodes: Record<string, (number | null)[]>;
+  by_node: Record<string, Record<string, (number | null)[]>>;
   keyspaces: Record<string, Record<"keys" | "bytes", (number | null)[]>>;
 }
 interface ClusterEvent {

@@ -36,19 +36,26 @@ const TYPES = {
   },
 };
 
+/** The names of the collections, by the reply to TYPE. */
+export const COLLECTION_NAMES = Object.entries(TYPES).map(([type, { name }]) => [type, capital(name)]);
+
+/** Asks for the first element of a missing key, and resolves to whether the collection was made.
+ * @param {Place} place @param {string} type */
+export function createCollection(place, type) {
+  const { name, form } = TYPES[type];
+  const { fields, change: first } = form(keyWord(place));
+  const change = () => {
+    const { commands, conditions } = first();
+    return { commands, conditions: [seen("The key", ["EXISTS", keyWord(place)], 0), ...conditions] };
+  };
+  return askChange(place.keyspace, `New ${name} ${keyText(place.path)}`, "Create", { fields, change });
+}
+
 /** The buttons that make a missing key a collection, with its first element.
  * @param {Place} place @param {() => unknown} written */
 export function newCollection(place, written) {
-  const buttons = Object.values(TYPES).map(({ name, form }) =>
-    button(capital(name), async () => {
-      const { fields, change: first } = form(keyWord(place));
-      const change = () => {
-        const { commands, conditions } = first();
-        return { commands, conditions: [seen("The key", ["EXISTS", keyWord(place)], 0), ...conditions] };
-      };
-      const title = `New ${name} ${keyText(place.path)}`;
-      if (await askChange(place.keyspace, title, "Create", { fields, change })) written();
-    }),
+  const buttons = COLLECTION_NAMES.map(([type, name]) =>
+    button(name, async () => (await createCollection(place, type)) && written()),
   );
   return el("div.buttons", { hidden: true }, el("small", null, "Or make it a collection:"), buttons);
 }

@@ -2,7 +2,7 @@
 
 import { refusalOf } from "../core/api.js";
 import { drafts } from "../core/drafts.js";
-import { capital, quoted } from "../core/format.js";
+import { capital, quoted, withNames } from "../core/format.js";
 import { keyAddress, keyArgument, keyLetters, keyText, valueBytes } from "../core/keys.js";
 import { follow, refresh } from "../core/poll.js";
 import { may } from "../core/rights.js";
@@ -122,7 +122,7 @@ class Editor {
     const holder = holdersIn(place.keyspace).get(keyLetters(place.path));
     const isWritable = may("write", place) && !holder;
     const state = found && summary(place, found, isWritable ? (dot) => this.resolve(dot) : null);
-    const trouble = refusal && notice("bad", `It cannot be read: ${refusal.message}.`);
+    const trouble = refusal && notice("bad", `It cannot be read: ${withNames(refusal.message)}.`);
     update(this.about, holder && heldBy(holder), trouble, state, found && lockFacts(found));
     this.collection.allow(isWritable);
     this.types.hidden = !(isWritable && found?.version && !found.versions.length);
@@ -165,7 +165,7 @@ class Editor {
       this.copies.read();
     } catch (error) {
       const { code, message } = refusalOf(error);
-      fill(this.result, notice("bad", `${capital(message)}.`));
+      fill(this.result, notice("bad", `${capital(withNames(message))}.`));
       if (code === "held") refresh("health");
     }
     this.isWriting = false;

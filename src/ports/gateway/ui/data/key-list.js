@@ -3,7 +3,7 @@
 import { address, remember } from "../core/address.js";
 import { refusalOf } from "../core/api.js";
 import { clusterNow } from "../core/clock.js";
-import { bytes, capital, count, counted, moment, span, UNKNOWN } from "../core/format.js";
+import { bytes, capital, count, counted, moment, span, UNKNOWN, withNames } from "../core/format.js";
 import { keyAddress, keyLetters } from "../core/keys.js";
 import { mayList } from "../core/rights.js";
 import { el, icon, update } from "../parts/dom.js";
@@ -23,6 +23,8 @@ const FEW_KEYS = 25;
 /** The details of keys are fetched once their lines have been visible for this long. */
 const SETTLE_MS = 120;
 const DETAILS_MAX = 2000;
+const COLLECTIONS = ["hash", "list", "set", "zset", "stream"];
+const ESTIMATE = "The estimate of MEMORY USAGE";
 
 /** @returns {Order} */
 function orderOfAddress() {
@@ -144,7 +146,7 @@ export class KeyList {
       !isAllowed && empty("You may not list these keys."),
       cursor === null && !all && !gap && empty(none),
       trouble && notice("bad", `The keys could not be listed: ${trouble}.`),
-      gap && notice("warn", `${capital(gap)}.`),
+      gap && notice("warn", `${capital(withNames(gap))}.`),
     );
   }
 
@@ -170,7 +172,7 @@ export class KeyList {
       { href, tabindex: -1, "aria-current": name === keyLetters(this.place.path) && "true" },
       el("span", { title: shown(name) }, parent, shown(name.slice(from))),
       el("small", { "data-type": kind, title: detail }, kind),
-      this.sizeCell(entry, bytes(size ?? (entry.unmeasured ? null : entry.bytes))),
+      this.sizeCell(entry, bytes(size ?? (entry.unmeasured ? null : entry.bytes)), COLLECTIONS.includes(type ?? "")),
       el("small", { title: expiry && `Expires ${moment(expiry)}` }, ttl),
     );
   }
@@ -182,19 +184,21 @@ export class KeyList {
       const words = el("span", null, `${counted(rest, "more key")}: filter by a longer prefix`);
       return entry === this.tree.root ? el("p.key-line.rest", null, words) : el("a.key-line.rest", { href }, words);
     }
+    const only = el("a", { href, tabindex: -1, title: `${title} (Enter)`, "aria-label": title }, icon("search"));
     return el(
       "div.key-line",
       null,
-      el("span", { title: shown(entry.name) }, shown(entry.name.slice(from))),
+      el("div.prefix", null, el("span", { title: shown(entry.name) }, shown(entry.name.slice(from))), only),
       el("small", null, entry.isPartial && "≥ ", counted(entry.keys, "key")),
       this.sizeCell(entry, sizeOf(entry)),
-      el("a", { href, tabindex: -1, title: `${title} (Enter)`, "aria-label": title }, icon("search")),
     );
   }
 
-  /** @param {Entry} entry @param {string} words */
-  sizeCell(entry, words) {
-    const cell = el("small.share", null, words);
+  /** In an order by size, the cell is shaded for the entry's share of all listed bytes.
+   * @param {Entry} entry @param {string} words */
+  sizeCell(entry, words, isEstimate = false) {
+    const cell = el("small.size", { title: isEstimate && ESTIMATE }, isEstimate && "≈\u00a0", words);
+    if (orderOfAddress() === "name") return cell;
     cell.style.setProperty("--share", `${Math.round((100 * entry.bytes) / (this.tree.root.bytes || 1))}%`);
     return cell;
   }

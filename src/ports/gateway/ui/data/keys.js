@@ -2,7 +2,7 @@
 
 import { remember } from "../core/address.js";
 import { drafts } from "../core/drafts.js";
-import { keyAddress, keyPath, keyText } from "../core/keys.js";
+import { keyAddress, keyLetters, keyPath, keyText } from "../core/keys.js";
 import { known } from "../core/poll.js";
 import { mayList, patterns, readableKeyspaces } from "../core/rights.js";
 import { el, fill, update, VERBATIM } from "../parts/dom.js";
@@ -13,6 +13,7 @@ import { exportPrefix } from "./export.js";
 import { importFile } from "./import.js";
 import { KeyList, listAddress } from "./key-list.js";
 import { fromField, fromText, pathOf, shown } from "./listing.js";
+import { newKey } from "./new-key.js";
 
 const TYPING_MS = 250;
 
@@ -31,7 +32,9 @@ export function keys(page) {
   const [list, scopes, editor] = [new KeyList(page), el("div.buttons.scopes"), el("section.card.editor")];
   const form = el("form.inline", { submit }, field, el("button", null, "Open"));
   const [crumbs, actions] = [el("nav.buttons.crumbs", { "aria-label": "Prefix" }), el("div.buttons.prefix-actions")];
-  const left = el("section.card", null, keyspaces, form, scopes, crumbs, list.node, actions);
+  const adder = button("New key", add, ".main");
+  const top = el("div.inline.keyspace", null, keyspaces, adder);
+  const left = el("section.card", null, top, form, scopes, crumbs, list.node, actions);
   page.root.append(el("div.browser", null, left, editor));
 
   function showList() {
@@ -52,6 +55,15 @@ export function keys(page) {
     return button(text, click, kind);
   }
 
+  async function add() {
+    const keyspace = openKeyspace();
+    const path = keyspace && (await newKey(keyspace, prefix));
+    if (!path || !page.root.isConnected) return;
+    // The list keeps its prefix only if the new key is in it.
+    location.hash = listAddress({ ...place, path }, keyLetters(path).startsWith(prefix) ? prefix : "");
+    list.noteWrite();
+  }
+
   function offerActions() {
     const [writable, which] = [patterns("write", place.keyspace), prefix ? "prefix" : "all"];
     const mayDelete = list.isAllowed() && writable.some((it) => it.prefix && prefix.startsWith(fromField(it)));
@@ -62,6 +74,7 @@ export function keys(page) {
         action(`Delete ${which}…`, (it) => deletePrefix({ keyspace: it.name, prefix }, it.strong), ".danger"),
     ];
     update(actions, openKeyspace() && offers);
+    adder.hidden = !openKeyspace() || !writable.length;
   }
 
   /** @param {KeyboardEvent} event */

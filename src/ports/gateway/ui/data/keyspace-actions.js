@@ -25,7 +25,7 @@ const WHEN_FULL = { refuse: "refuse writes", evict: "evict unused keys" };
 /** @type {Settings} */
 const LABELS = {
   n: "Copies (N)", r: "Read quorum (R)", w: "Write quorum (W)", durability: "Durability",
-  max_bytes: "Bound", when_full: "When full", max_value_bytes: "Longest Redis value",
+  max_bytes: "Size limit", when_full: "When full", max_value_bytes: "Longest Redis value",
 };
 
 /** Browsers take `.` and `..` out of a path, so those names are left to the command line. */

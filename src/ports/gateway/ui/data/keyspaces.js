@@ -31,7 +31,7 @@ export function keyspaces(page) {
       { head: "Keys", kind: "number", cell: (it) => estimated(count(it.keys)) },
       seesLoad && { head: "Load", kind: "number", hint: "Requests a second, from a sample", cell: load },
       { head: "N/R/W", hint: "Copies, read quorum and write quorum", cell: quorums },
-      { head: "Bound", kind: "wide", cell: bound },
+      { head: "Limit", kind: "wide", cell: bound },
       { head: "State", kind: "wide", cell: ({ name }) => health && service(name, health) },
       mayChange && { head: "Actions", kind: "wide", cell: ({ name }) => actions(name) },
     ]);
@@ -65,7 +65,7 @@ function share(keyspace, total) {
 
 /** @param {Sized} keyspace */
 function bound({ bytes: size, max_bytes: most, when_full: whenFull }) {
-  if (!most) return note("none");
+  if (!most) return el("small", null, "none");
   const isTight = whenFull === "refuse" && (size ?? 0) >= most * NEARLY_FULL;
   return meter(size ?? 0, most, `${bytes(most)}, ${whenFull}s`, isTight ? "bad" : "info");
 }

@@ -34,11 +34,11 @@ export class Entry {
     this.cachedRank = "";
   }
 
-  /** Sorts prefixes before keys, and numbers by their value. */
+  /** Sorts by name, and the numbers in a name by their value. Prefixes and keys are in one order. */
   get rank() {
     /** @param {string} digits */
     const withLength = (digits) => `0${String.fromCharCode(digits.length)}${digits}`;
-    this.cachedRank = this.cachedRank || (this.listed ? "1" : "0") + this.name.replace(/\d+/g, withLength);
+    this.cachedRank = this.cachedRank || this.name.replace(/\d+/g, withLength);
     return this.cachedRank;
   }
 

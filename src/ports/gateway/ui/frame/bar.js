@@ -5,6 +5,7 @@ import { capital, nodeName, rate, sum } from "../core/format.js";
 import { login } from "../core/login.js";
 import { contact, follow, known } from "../core/poll.js";
 import { latest } from "../core/series.js";
+import { withCode } from "../parts/causes.js";
 import { byId, el, update } from "../parts/dom.js";
 import { levelOf } from "../parts/health.js";
 import { badge, button, code, link, notice } from "../parts/widgets.js";
@@ -33,7 +34,8 @@ function drawVerdict() {
   update(byId("grade"), badge(level, grade || "Checking"));
   byId("grade").title = health?.verdict ?? checkTrouble;
   const isBanner = level !== "good" && viewName !== "Overview";
-  update(byId("trouble"), health && isBanner && notice(level, health.verdict, " ", link("#/", "What to do")));
+  const words = health && [health.causes[0]?.text, health.impact].filter(Boolean).join(" ");
+  update(byId("trouble"), words && isBanner && notice(level, withCode(words), " ", link("#/", "What to do")));
   document.title = [grade, viewName, "GTStore"].filter(Boolean).join(" · ");
   const [favicon, href] = [byId("favicon"), grade ? iconOf(level) : "/ui/icon.svg"];
   if (favicon.getAttribute("href") !== href) favicon.setAttribute("href", href);
@@ -82,6 +84,8 @@ export function watchBar() {
   follow("health", (trouble) => {
     checkTrouble = trouble;
     drawVerdict();
+    // The server's name comes with the health check.
+    drawServer();
   });
   follow("series", drawRates);
   addEventListener("contact", drawVerdict);

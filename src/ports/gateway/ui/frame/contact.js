@@ -7,6 +7,8 @@ import { memberOf, nodeLabel } from "../parts/health.js";
 import { notice } from "../parts/widgets.js";
 
 const GOOD_NEWS_MS = 8000;
+/** A shorter loss of contact is mostly one dropped request, and its end is not announced. */
+const OUTAGE_MS_MIN = 2000;
 const OFFERS_MAX = 6;
 
 /** The members and their states when their addresses were last fetched. */
@@ -42,6 +44,7 @@ function draw() {
     fill(box, notice("bad", el("strong", null, `${server} does not answer.`), words, offers()));
     return;
   }
+  if (heardAt - lostSince < OUTAGE_MS_MIN) return fill(box);
   const away = span(heardAt - lostSince);
   const news = notice("good", el("strong", null, `${server} is back.`), ` It was away for ${away}.`);
   fill(box, news);

@@ -4,7 +4,7 @@ import { ask, logOut, onLoginNeeded, refusalOf } from "../core/api.js";
 import { keepLogin, onLogout } from "../core/login.js";
 import { known, resume, suspend } from "../core/poll.js";
 import { byId, el, fill } from "../parts/dom.js";
-import { link, note, notice } from "../parts/widgets.js";
+import { code, link, note, notice } from "../parts/widgets.js";
 import { nameView } from "./bar.js";
 
 /** The value of `Authorization`. Without a user the secret is a token.
@@ -31,7 +31,10 @@ export function watchLogin(leaveView) {
   const button = el("button.main", null, "Log in");
   const told = el("div.stack", { role: "alert" });
   const fields = [el("label", null, "User (empty for a token)", user), el("label", null, "Password or token", secret)];
-  const form = el("form.stack", { submit }, fields, button);
+  // Everybody gets this hint. Whether admin has a password is not told to somebody who has not logged in.
+  const how = ["Give it one with ", code("gtstore --tls DIR/admin user passwd"), "."];
+  const hint = note("In a new cluster, the user ", code("admin"), " has a certificate and no password yet. ", how);
+  const form = el("form.stack", { submit }, fields, button, hint);
 
   /** @param {Event} event */
   async function submit(event) {
@@ -50,15 +53,15 @@ export function watchLogin(leaveView) {
   }
 
   onLogout(logOut);
-  onLoginNeeded(({ code, message }) => {
+  onLoginNeeded(({ code: why, message }) => {
     if (!box.hidden) return;
     suspend();
     leaveView();
     for (const dialog of document.querySelectorAll("dialog")) dialog.close();
-    fill(told, code !== "login_needed" && notice("warn", `Not logged in: ${message}.`));
+    fill(told, why !== "login_needed" && notice("warn", `Not logged in: ${message}.`));
     // Without TLS the server would refuse the password, after it has crossed the network.
-    const parts = [el("h1", null, "Log in"), told, code !== "tls_needed" && form, ...otherWays()];
-    fill(box, code === "logout" ? note("Logging out…") : parts);
+    const parts = [el("h1", null, "Log in"), told, why !== "tls_needed" && form, ...otherWays()];
+    fill(box, why === "logout" ? note("Logging out…") : parts);
     [box.hidden, main.hidden] = [false, true];
     nameView("Log in");
     user.focus();

@@ -9,7 +9,7 @@ import { el, update } from "../parts/dom.js";
 import { filter } from "../parts/filter.js";
 import { timeRange } from "../parts/time-range.js";
 import { card, link, note, notice } from "../parts/widgets.js";
-import { PANELS } from "./panels.js";
+import { BY_NODE, PANELS } from "./panels.js";
 
 const MARKS_MAX = "500";
 /** The level from which servers exchange their history. */
@@ -21,7 +21,7 @@ export function metrics(page) {
   const [node, keyspace] = [filter(page, "node", changed), filter(page, "keyspace", changed)];
   const [words, trouble, gaps] = [el("p.note.coverage"), el("div.stack"), el("div.stack")];
   const panels = PANELS.map((panel) => {
-    const [plot, aside] = [chart(page, { ...panel.look, height: 160, zoom: range.zoom }), note(panel.all)];
+    const [plot, aside] = [chart(page, { ...panel.look, height: 160, zoom: range.zoom }), note(panel.all, panel.about)];
     return { ...panel, plot, aside, box: card(panel.title, aside, plot.node) };
   });
   page.root.append(el("div.filters", null, range.node, el("div.buttons", null, node, keyspace)), trouble, gaps, words);
@@ -31,7 +31,7 @@ export function metrics(page) {
   const askSeries = followHistory(
     page,
     "series",
-    () => ({ ...range.params(), node: nodeChosen(), keyspace: keyspace.value }),
+    () => ({ ...range.params(), node: nodeChosen(), keyspace: keyspace.value, by_node: keyspace.value ? "" : BY_NODE }),
     draw,
     (why) => update(trouble, why && notice("warn", `The charts are out of date: ${why}.`)),
   );
@@ -50,10 +50,10 @@ export function metrics(page) {
   /** @param {Steps} steps */
   function draw(steps) {
     node.disabled = !!keyspace.value;
-    for (const { only, lines, plot, aside, box } of panels) {
+    for (const { all, only, lines, plot, aside, box } of panels) {
       box.hidden = keyspace.value ? only !== "keyspace" : !!(node.value && only);
-      aside.hidden = !!nodeChosen();
-      if (!box.hidden) plot.draw(steps, lines(steps));
+      aside.hidden = !!(all && nodeChosen());
+      if (!box.hidden) plot.draw(steps, lines(steps, Number(nodeChosen())));
     }
     update(gaps, lacks(steps, !!nodeChosen()).map((text) => text && notice("warn", text)));
     update(

@@ -1,20 +1,27 @@
-// Overview: the verdict with its findings, the servers, the load, and the last events.
+// Overview: the verdict with its causes, the servers, the load, and the last events.
 
-import { bytes, capital, count, counted, rate, seconds, sum } from "../core/format.js";
+import { bytes, capital, count, counted, rate, seconds, share, sum } from "../core/format.js";
+import { known } from "../core/poll.js";
+import { followHistory, latest } from "../core/series.js";
+import { causeList } from "../parts/causes.js";
 import { el, update } from "../parts/dom.js";
 import { eventLog } from "../parts/event-log.js";
 import * as health from "../parts/health.js";
-import { badge, card, facts, link, note, sign } from "../parts/widgets.js";
+import { badge, card, facts, link, meter, note, sign } from "../parts/widgets.js";
 import { howToConnect } from "./connect.js";
 import { trends } from "./trends.js";
 
 /** With more nodes, each is a small cell, and only this many that are in trouble get a tile. */
 const TILES_MAX = 12;
+/** The bars of a node's tile, by their series. Each is a percentage of a limit, as in Metrics. */
+const GAUGES = { cpu_percent: "CPU", memory_used_percent: "Memory", disk_used_percent: "Disk" };
 
 /** @param {Page} page */
 export function overview(page) {
   const [verdict, connect, servers] = [el("div.stack.first"), el("div.stack"), el("div.stack.first")];
   const [events, about] = [el("div"), el("div")];
+  /** @type {Steps["by_node"]} */
+  let gauges = {};
   page.root.append(
     verdict,
     trends(page),
@@ -31,37 +38,52 @@ export function overview(page) {
   page.follow(["health", "nodes", "usage"], (known) => {
     if (!known.health) return;
     update(verdict, verdictCard(known.health));
-    update(servers, serversCard(known));
+    update(servers, serversCard(known, gauges));
     update(about, clusterFacts(known));
     update(connect, howToConnect(known));
+  });
+  const query = { span: "1", series: "requests", by_node: Object.keys(GAUGES).join() };
+  followHistory(page, "series", () => query, (steps) => {
+    gauges = steps.by_node;
+    if (known.health) update(servers, serversCard(known, gauges));
   });
 }
 
 /** @param {Health} check */
-function verdictCard({ state, verdict, findings }) {
-  const level = health.levelOf(state);
-  const words = el("div", null, el("h2", null, capital(state)), el("p.effect", null, verdict));
-  const causes = findings.length > 0 && health.findingList(findings, verdict);
-  return el(`section.verdict.${level}`, null, el("header", { role: "status" }, sign(level), words), causes);
+function verdictCard(check) {
+  const level = health.levelOf(check.state);
+  const effect = el("p.effect", null, check.causes.length ? check.impact : check.verdict);
+  const words = el("div", null, el("h2", null, capital(check.state)), effect);
+  return el(`section.verdict.${level}`, null, el("header", { role: "status" }, sign(level), words), causeList(check));
 }
 
-/** @param {Partial<Subjects>} known */
-function serversCard(known) {
-  /** @param {string} href @param {string} state @param {string} name @param {Child} mark @param {string} words */
-  const tile = (href, state, name, mark, words) =>
-    el("li", null, el(`a.${health.levelOf(state)}`, { href }, el("b", null, name), mark, note(words)));
+/** @param {number} id @param {Steps["by_node"]} gauges */
+function bars(id, gauges) {
+  const all = Object.entries(GAUGES).map(([name, label]) => {
+    const value = latest(gauges[name]?.[id] ?? []) ?? null;
+    const level = (value ?? 0) >= 100 * health.NEAR_LIMIT ? "warn" : "plain";
+    return value !== null && meter(value, 100, `${label} ${share(value)}`, level);
+  });
+  return all.some(Boolean) && el("div.gauges", null, all);
+}
+
+/** @param {Partial<Subjects>} known @param {Steps["by_node"]} gauges */
+function serversCard(known, gauges) {
+  /** @param {string} href @param {string} state @param {string} name @param {Children[]} body */
+  const tile = (href, state, name, ...body) =>
+    el("li", null, el(`a.${health.levelOf(state)}`, { href }, el("b", null, name), ...body));
   const machines = health.machines(known);
   const isLarge = machines.length > TILES_MAX;
   const named = machines.filter(({ state, membership }) => !isLarge || state !== "up" || membership !== "normal");
   const nodes = named.slice(0, TILES_MAX).map(({ id, state, row }) => {
     const load = row?.process ? `${rate(row.ops_per_second)} requests/s · ${bytes(row.bytes)}` : row?.addr;
-    return tile(`#/cluster/nodes/${id}`, state, health.nodeLabel(id), health.nodeState(id), load ?? "");
+    const body = [health.nodeState(id), note(load), row?.process && bars(id, gauges)];
+    return tile(`#/cluster/nodes/${id}`, state, health.nodeLabel(id), body);
   });
   const managers = (known.health?.managers ?? []).map(({ addr, state }) =>
-    tile("#/cluster/nodes", state, "Manager", badge(health.levelOf(state), state), addr ?? ""),
+    tile("#/cluster/nodes", state, "Manager", badge(health.levelOf(state), state), note(addr)),
   );
-  const lists = [nodes, managers].map((tiles) => tiles.length > 0 && el("ul.nodes", null, tiles));
-  const all = machines.length ? lists : health.noNodes();
+  const all = machines.length ? el("ul.nodes", null, nodes, managers) : health.noNodes();
   return card("Servers", link("#/cluster/nodes", "Details"), isLarge && cells(machines), all);
 }
 
@@ -71,11 +93,11 @@ function cells(members) {
   const counts = [...new Set(members.map(({ state }) => state))].map((state) =>
     badge(health.levelOf(state), `${members.filter((it) => it.state === state).length} ${state}`),
   );
-  const each = members.map(({ id, state }) => {
+  const each = members.map(({ id, name, state }) => {
     const title = `${health.nodeLabel(id)}: ${state}`;
     // Tab skips the cells. Keyboard users reach the nodes through the tiles and the table of nodes.
     const props = { href: `#/cluster/nodes/${id}`, title, "aria-label": title, tabindex: -1 };
-    return el(`a.${health.levelOf(state)}`, props, `${id}`);
+    return el(`a.${health.levelOf(state)}`, props, name ? "\u00a0" : `${id}`);
   });
   return [el("div.buttons", null, counts), el("div.node-cells", null, each)];
 }

@@ -7,11 +7,14 @@ import { eventText } from "./event-log.js";
 import { colour } from "./palette.js";
 
 /** @typedef {import("../core/series.js").Series} Series */
-/** @typedef {{label: string, colour: string, values: Series, isDashed?: boolean, isFilled?: boolean}} Line */
+/** @typedef {object} Line
+ * @property {string} label @property {string} colour @property {Series} values
+ * @property {boolean} [isDashed] @property {boolean} [isFilled] */
 /** @typedef {object} Look
  * @property {(value: Maybe<number>) => string} format @property {number} [height] @property {boolean} [isLog]
  * @property {boolean} [isBare] It has only its lines.
  * @property {boolean} [isBinary] Its grid has powers of two.
+ * @property {boolean} [isShare] Its values are percentages of a limit, and its axis always reaches 100.
  * @property {(range: number[]) => void} [zoom] Gets the times that were dragged over. */
 /** uPlot comes without types.
  * @typedef {(plot: any, ...rest: any[]) => unknown} Hook */
@@ -19,6 +22,7 @@ import { colour } from "./palette.js";
 /** Grid steps. Whole numbers, so that no two labels are equal. */
 const STEPS = Array.from({ length: 39 }, (_, at) => [1, 2, 5][at % 3] * 10 ** Math.floor(at / 3));
 const BINARY_STEPS = Array.from({ length: 53 }, (_, at) => 2 ** at);
+const SHARE_STEPS = [25, 50, 100, 200, 500];
 /** A chart begins where its data does, but has at least this many points. */
 const POINTS_MIN = 12;
 const DENSE_POINTS = 400;
@@ -81,13 +85,13 @@ export function chart(page, look) {
 }
 
 /** @param {Look} look @param {Line[]} lines */
-function options({ format, isBare, isLog, isBinary, zoom }, lines) {
+function options({ format, isBare, isLog, isBinary, isShare, zoom }, lines) {
   const font = `11px ${getComputedStyle(document.body).fontFamily}`;
   const axis = { show: !isBare, stroke: colour("muted"), font, ticks: { show: false } };
   /** @type {Record<string, Hook>} */
   const hooks = {
     // The scale reaches at least the first grid line, so that the axis has a label.
-    linear: (_, __, most) => [0, Math.max(most * 1.15, 1)],
+    linear: (_, __, most) => [0, isShare ? Math.max(most, 100) * 1.08 : Math.max(most * 1.15, 1)],
     decades: (_, least, most) => [decade(least ?? 100), decade(most ?? 1000) * 10],
     powers: (_, __, least, most) => STEPS.filter((step, at) => at % 3 === 0 && step >= least && step <= most),
     times: (_, /** @type {number[]} */ ticks, __, ___, step) =>
@@ -98,7 +102,8 @@ function options({ format, isBare, isLog, isBinary, zoom }, lines) {
     dash: (_, line) => (lines[line - 1].isDashed ? "dashed" : "solid"),
   };
   const { linear, decades, powers, times, values, time, value, dash } = hooks;
-  const steps = isLog ? { splits: powers } : { incrs: isBinary ? BINARY_STEPS : STEPS, space: 28 };
+  const incrs = isBinary ? BINARY_STEPS : isShare ? SHARE_STEPS : STEPS;
+  const steps = isLog ? { splits: powers } : { incrs, space: isShare ? 24 : 28 };
   const drag = { x: !!zoom, setScale: false, dist: NEAR_PX };
   // Only the cursor is shared, or each chart would zoom for one drag.
   const sync = { key: "time", filters: { pub: (/** @type {string} */ type) => !/down|up|click/.test(type) } };

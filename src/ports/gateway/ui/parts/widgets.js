@@ -8,11 +8,18 @@ import { el, icon } from "./dom.js";
  * @param {Level} level */
 export const sign = (level) => icon(level, `sign ${level}`);
 
+/** A server's errors name commands in backquotes, which are shown as code.
+ * @param {Children} words @returns {Children} */
+const withCommands = (words) =>
+  typeof words === "string" ? words.split(/`(gtstore [^`]+)`/).map((part, at) => (at % 2 ? code(part) : part)) : words;
+
 /** @param {Level} level @param {string} words */
-export const badge = (level, words) => el(`span.state.${level}`, null, sign(level), el("span", null, words));
+export const badge = (level, words) =>
+  el(`span.state.${level}`, null, sign(level), el("span", null, withCommands(words)));
 
 /** @param {Level} level @param {Children[]} words */
-export const notice = (level, ...words) => el(`div.notice.${level}`, null, sign(level), el("div", null, ...words));
+export const notice = (level, ...words) =>
+  el(`div.notice.${level}`, null, sign(level), el("div", null, ...words.map(withCommands)));
 
 /** @param {Children[]} words */
 export const note = (...words) => el("p.note", null, ...words);
