@@ -19,7 +19,7 @@ TESTS: dict[str, tuple[Callable[[Callable[[], str]], list[str]], int]] = {
     "get": (lambda name: [f"GET key:{name()}"], 2),
     "incr": (lambda name: [f"INCR counter:{name()}"], 1),
     "mset": (lambda name: ["MSET" + "".join(f" key:{name()} {VALUE}" for _ in range(10))], 1),
-    "hset": (lambda name: [f"HSET hash element:{name()} {VALUE}"], 1),
+    "hset": (lambda name: [f"HSET hash element:{name()} {random.randrange(10**16):016}"], 1),
     "zadd": (lambda name: [f"ZADD sorted {random.randrange(10**6)} element:{name()}"], 1),
     "job": (lambda _: [f"LPUSH queue {JOB}", "LMOVE queue working RIGHT LEFT", "LPOP working"], 5),
 }
