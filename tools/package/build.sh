@@ -30,7 +30,7 @@ lay_out() {
   install -D -m 644 "$package/systemd/sysusers.conf" "$1/lib/sysusers.d/gtstore.conf"
   install -D -m 644 "$package/systemd/tmpfiles.conf" "$1/lib/tmpfiles.d/gtstore.conf"
   install -D -m 644 -t "$share/doc/gtstore" "$project/README.md"
-  find "$project/docs" -name '*.md' -printf '%P\n' | while read -r page; do
+  find "$project/docs" -type f -printf '%P\n' | while read -r page; do
     install -D -m 644 "$project/docs/$page" "$share/doc/gtstore/docs/$page"
   done
 
