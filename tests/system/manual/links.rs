@@ -42,11 +42,12 @@ fn every_link_leads_to_a_file_and_a_heading() {
 }
 
 #[test]
-fn the_readme_lists_every_page() {
-    let links = links_of(&Page::read("README.md"));
-    let paths = pages().into_iter().map(|page| page.path.display().to_string());
-    let missing: Vec<_> = paths.filter(|path| path.starts_with("docs/") && !links.contains(path)).collect();
-    report("README.md links to each page of the manual", &missing);
+fn the_index_lists_every_page() {
+    let links = links_of(&Page::read("docs/README.md"));
+    let paths =
+        pages().into_iter().filter_map(|page| Some(page.path.to_str()?.strip_prefix("docs/")?.to_owned()));
+    let missing: Vec<_> = paths.filter(|path| path != "README.md" && !links.contains(path)).collect();
+    report("docs/README.md links to each page of the manual", &missing);
 }
 
 #[test]

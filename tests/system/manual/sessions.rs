@@ -3,7 +3,7 @@
 //! `...` on a page stands for any text. Ports, versions, epochs, ids and the choice of coordinator may differ.
 
 use super::{Example, Page};
-use crate::common::{STORAGE, installed, wait_until};
+use crate::common::{STORAGE, installed, tell_left_out, wait_until};
 use std::io::{BufRead, BufReader, Lines, PipeReader, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -147,6 +147,25 @@ fn a_wrong_output_does_not_fit() {
 fn the_sessions_of_the_readme_and_the_tour_run() {
     replay("README.md");
     replay("docs/tour.md");
+}
+
+#[test]
+fn the_readme_starts_the_programs_by_hand() {
+    let (dir, programs) = (tempfile::tempdir().unwrap(), Path::new(STORAGE).parent().unwrap().display());
+    // The usual ports are used only in a network of its own.
+    let alone = |script: &str| {
+        let script = format!("PATH='{programs}':$PATH; ip link set lo up\n{script}");
+        Command::new("unshare").args(["-rn", "bash", "-ec", &script]).current_dir(&dir).output()
+    };
+    if !alone("true").is_ok_and(|output| output.status.success()) {
+        return tell_left_out("a network namespace cannot be made");
+    }
+    let commands = Page::read("README.md").examples().into_iter().map(|example| example.command + "\n");
+    let script: String = commands.skip_while(|command| !command.starts_with("gtstore-manager")).collect();
+    let output = alone(&format!("trap 'kill $(jobs -p)' ERR\n{script}wait")).unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.success() && said.contains("OK, stored") && said.contains(" 0 errors"), "{said}");
+    assert!(dir.path().join("gtstore-data").is_dir());
 }
 
 #[test]
