@@ -3,20 +3,25 @@
 # hardly depends on other work on the machine. Needs valgrind and python3.
 #
 #   bench/instructions.sh [--ops 60000] [--keys 3000] [--pipeline 16] [--nodes 3] [--strong | --redis]
-#                         [--tests set,get,lone-set,lone-get,zadd,job] [--profiles DIR]
+#                         [--txn-keys N] [--tests set,get,lone-set,lone-get,zadd,job] [--profiles DIR]
 #
-# The keyspace has `os` durability, a copy on each node, and values of 100 bytes. --redis counts the --tests at the
-# database's leader instead, and needs redis-benchmark. ZADD changes one sorted set of up to 5,000 members, and a job is
-# LPUSH, LMOVE and LPOP of 200 bytes. Those two have 48 connections, and get a fifth of the operations. A lone command
-# has one connection without a pipeline, and gets a thirtieth. --profiles keeps the files for callgrind_annotate,
-# which wants the programs of `cargo build --profile profiling` in GTSTORE_BIN.
+# The keyspace has `os` durability, a copy on each node, and values of 100 bytes. With --strong, --txn-keys makes each
+# put and get a transaction of that many keys.
+#
+# --redis counts the --tests at the database's leader instead, and needs redis-benchmark. ZADD changes one sorted set of
+# up to 5,000 members, and a job is LPUSH, LMOVE and LPOP of 200 bytes. Those two have 48 connections, and get a fifth
+# of the operations. A lone command has one connection without a pipeline, and gets a thirtieth.
+#
+# --profiles keeps the files for callgrind_annotate, which wants the programs of `cargo build --profile profiling` in
+# GTSTORE_BIN.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
 ops=60000 keys=3000 pipeline=16 nodes=3 kind=() is_redis=false tests=set,get,lone-set,lone-get,zadd,job profiles=$dir
-parse_options --ops --keys --pipeline --nodes --strong:'kind=(--strong)' --redis:is_redis=true \
+txn_keys=''
+parse_options --ops --keys --pipeline --nodes --txn-keys --strong:'kind=(--strong)' --redis:is_redis=true \
   --tests=names --profiles='a directory' -- "$@"
 [[ -d $profiles && $tests, =~ ^(((lone-)?(set|get)|zadd|job),)+$ ]] || usage
 
@@ -88,6 +93,6 @@ else
   "$bin/gtstore" keyspace create bench --durability os "${kind[@]}" >/dev/null
   load --fill --ratio 0.5 --ops "$keys" 2>/dev/null || true
   load --fill --ratio 1 --ops "$keys"
-  count put load --ratio 0 --ops "$ops"
-  count get load --ratio 1 --ops "$ops"
+  count put load --ratio 0 --ops "$ops" ${txn_keys:+--txn-keys "$txn_keys"}
+  count get load --ratio 1 --ops "$ops" ${txn_keys:+--txn-keys "$txn_keys"}
 fi
