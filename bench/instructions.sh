@@ -93,6 +93,7 @@ else
   "$bin/gtstore" keyspace create bench --durability os "${kind[@]}" >/dev/null
   load --fill --ratio 0.5 --ops "$keys" 2>/dev/null || true
   load --fill --ratio 1 --ops "$keys"
+  [ -z "$txn_keys" ] || load --ratio 0.3 --ops "$keys" --txn-keys "$txn_keys" 2>/dev/null || true
   count put load --ratio 0 --ops "$ops" ${txn_keys:+--txn-keys "$txn_keys"}
   count get load --ratio 1 --ops "$ops" ${txn_keys:+--txn-keys "$txn_keys"}
 fi
