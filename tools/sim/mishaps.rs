@@ -58,6 +58,10 @@ impl World {
             self.fatal.push(format!("{name} is turned away, though no other process has its directory"));
         }
         self.stopped(proc);
+        if self.images.get(&proc) == Some(&proc) {
+            // What the original has stored since it was cloned is gone now, and not only once its clone has joined.
+            self.seen.note_loss(self.now_us, proc, gtstore_protocol::ring::Durability::Sync);
+        }
         self.procs[proc.0].empty_disk();
         self.displaced.insert(proc);
         // A snapshot of the old directory does not apply to the new node.
