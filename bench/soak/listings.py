@@ -10,7 +10,6 @@ from functools import partial
 from .clients import Client, Unknown
 from .cluster import Cluster
 from .tally import Lost, Wrong
-from .tasks import eventually
 from .workload import Step, Workload, until_answered
 
 PREFIX = "session:"
@@ -76,11 +75,4 @@ class Listings(Workload):
         self.in_doubt.clear()
         for listing in self.keys, self.scan:
             until_answered(client, partial(listing, client))
-        if not eventually(self.command_lists_no_other):
-            raise Wrong(f"gtstore keys goes on listing more than {sorted(self.present)}")
-
-    def command_lists_no_other(self) -> bool:
-        """Unlike KEYS, the command can list a deleted key from a stale copy, until that is repaired or dropped."""
-        found = self.cluster.insist(f"keys {PREFIX} -k {self.name}").split()
-        self.check("gtstore keys", [key for key in found if key in self.present])
-        return len(found) == len(self.present)
+        self.check("gtstore keys", self.cluster.insist(f"keys {PREFIX} -k {self.name}").split())

@@ -72,7 +72,7 @@ impl Store {
         let table = self.table(Target::Any)?;
         let KeyspaceInfo { id, settings, .. } = KeyspaceInfo::named(&table, &self.options.keyspace)?;
         let (keyspace, addrs) = ((id, settings), self.nodes_present(id, table.epoch)?);
-        let mut merge = Merge::new(addrs.keys().copied(), None, id.is_strong());
+        let mut merge = Merge::new(addrs.keys().copied(), None, id);
         if table.present().any(|(node, _)| !addrs.contains_key(&node)) {
             merge.note_silent_node();
         }
@@ -133,7 +133,7 @@ impl Listing {
                 page => merge.add(node, page.map_err(|error| error.text)),
             }
         }
-        let keys = existing(&mut merge, store);
+        let keys = existing(&mut merge, &self.table, store);
         self.merge = Some(merge);
         Ok(Some(keys))
     }
@@ -145,7 +145,7 @@ impl Listing {
         })?;
         let (id, settings) = self.keyspace;
         let gap = match latest.keyspace(&store.options.keyspace) {
-            Some((same, _)) if same == id => merge.gap((&self.table, &latest), (id, settings)),
+            Some((same, _)) if same == id => merge.gap((&self.table, &latest), settings),
             Some(_) | None => {
                 Some("keys may be missing: the keyspace was deleted or renamed meanwhile".to_owned())
             }
@@ -175,13 +175,13 @@ fn page(reply: ClientReply) -> Result<Page, Error> {
 
 /// Takes the next keys from the merge, and keeps those that have a value. If a key's copies do not show whether it has
 /// one, a quorum read decides.
-fn existing(merge: &mut Merge, store: &mut Store) -> Vec<ListedKey> {
+fn existing(merge: &mut Merge, table: &Table, store: &mut Store) -> Vec<ListedKey> {
     let (mut keys, mut doubtful) = (Vec::new(), Vec::new());
-    while let Some(copies) = merge.pop() {
+    while let Some(copies) = merge.pop(table) {
         let lengths = copies.newest.siblings.iter().filter_map(|sibling| Some(sibling.2? as usize));
         match ListedKey::new(&copies.newest.key, lengths) {
-            Some(listed) => keys.push(listed),
-            None => doubtful.extend(copies.may_exist.then_some(copies.newest.key)),
+            Some(listed) if !copies.is_disputed => keys.push(listed),
+            Some(_) | None => doubtful.extend(copies.may_exist.then_some(copies.newest.key)),
         }
     }
     for (key, read) in doubtful.iter().zip(store.get_many(&doubtful)) {

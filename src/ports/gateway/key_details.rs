@@ -19,6 +19,7 @@ use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::Call as RedisCall;
 use gtstore_values::reply::Reply;
 use serde_json::{Map, Value};
+use std::collections::BTreeSet;
 
 /// The fields of one key in a response.
 pub(super) type Row = Map<String, Value>;
@@ -73,6 +74,22 @@ pub(super) fn describe(
         });
         page.insert("keys".to_owned(), rows.collect());
         respond(page)
+    })
+}
+
+/// Reads strong keys, and continues with those that do not exist. A key whose read fails is not among them.
+pub(super) fn find_missing(
+    keyspace: &str,
+    keys: Vec<Key>,
+    then: impl FnOnce(BTreeSet<Key>) -> Answered + Send + 'static,
+) -> Answered {
+    let calls = keys.iter().map(|key| strong_call(Item::new(keyspace, key.clone()))).collect();
+    ask_all(calls, 0, move |_, _, outcomes| {
+        let missing = keys.into_iter().zip(outcomes).filter_map(|(key, outcome)| {
+            let row = outcome.and_then(|answer| of_strong(&key, answer)).ok()?;
+            (row.get("type")? == "none").then_some(key)
+        });
+        then(missing.collect())
     })
 }
 

@@ -1,10 +1,11 @@
 //! `/v1/keys`: lists keys page by page.
 //!
-//! A key is listed if its newest copy has a value. This is not a quorum read: to be sure of a key, read it.
+//! A key is listed if its newest copy has a value. Only a strong key that most of its owners lack is read first. So
+//! this is not a quorum read: to be sure of a key, read it.
 
 use super::Answered;
 use super::ask::{ask_each, ask_status, ask_table};
-use super::key_details::{Row, describe, row_of};
+use super::key_details::{Row, describe, find_missing, row_of};
 use super::keys::respond;
 use super::params::Params;
 use super::problem::{no_keyspace, problem, wrong};
@@ -49,6 +50,8 @@ struct Search {
     found: Vec<(Key, Row)>,
     /// The total size of the values that must be read to give the details of the found keys.
     value_bytes: usize,
+    /// Those of the found keys that are listed only if a read does not find them deleted.
+    disputed: Vec<Key>,
     /// Keys whose newest copy has no value, but which may exist.
     doubtful: Vec<Row>,
     /// The last key that was found.
@@ -72,8 +75,7 @@ pub(super) fn keys(now: Now, mut params: Params) -> Answered {
             return Err(no_keyspace());
         };
         ask_status(move |_, _, status| {
-            let mut merge =
-                Merge::new(status.nodes.iter().map(|node| node.node), last.clone(), id.is_strong());
+            let mut merge = Merge::new(status.nodes.iter().map(|node| node.node), last.clone(), id);
             // Nodes that are down are skipped, since every page would wait for them. They are asked anyway if they
             // could hold all copies of a key.
             let down = status.nodes.iter().filter(|node| node.health == Health::Down);
@@ -93,6 +95,7 @@ pub(super) fn keys(now: Now, mut params: Params) -> Answered {
                 merge,
                 found: Vec::new(),
                 value_bytes: 0,
+                disputed: Vec::new(),
                 doubtful: Vec::new(),
                 last,
                 rounds: 0,
@@ -117,7 +120,7 @@ impl Search {
     }
 
     fn collect(mut self, now: Now) -> Answered {
-        while let Some(copies) = self.merge.pop() {
+        while let Some(copies) = self.merge.pop(&self.table) {
             let row = row(&copies.newest, self.id.is_strong());
             if row.is_none() && !copies.may_exist {
                 continue;
@@ -127,11 +130,14 @@ impl Search {
                 || self.doubtful.len() >= KEYS_MAX as usize
             {
                 let next = self.last.take();
-                return self.respond_with(next);
+                return self.finish(next);
             }
             match row {
                 Some(row) => self.found.push((copies.newest.key.clone(), row)),
                 None => self.doubtful.push(row_of(&copies.newest.key)),
+            }
+            if copies.is_disputed {
+                self.disputed.push(copies.newest.key.clone());
             }
             if self.wants_details && !self.id.is_strong() {
                 self.value_bytes += total_bytes(&copies.newest);
@@ -144,7 +150,18 @@ impl Search {
             found => self.rounds >= ROUNDS_MAX || found >= self.limit,
         };
         let rest = self.merge.rest();
-        if is_over || rest.is_none() { self.respond_with(rest) } else { self.fetch() }
+        if is_over || rest.is_none() { self.finish(rest) } else { self.fetch() }
+    }
+
+    /// Takes the disputed keys that were deleted off the page, and responds.
+    fn finish(mut self, next: Cursor) -> Answered {
+        if self.disputed.is_empty() {
+            return self.respond_with(next);
+        }
+        find_missing(&self.keyspace.clone(), std::mem::take(&mut self.disputed), move |missing| {
+            self.found.retain(|(key, _)| !missing.contains(key));
+            self.respond_with(next)
+        })
     }
 
     fn respond_with(mut self, next: Cursor) -> Answered {
@@ -159,7 +176,7 @@ impl Search {
         }
         ask_table(move |_, _, latest| {
             let gap = match latest.keyspace(&self.keyspace).is_some_and(|(id, _)| id == self.id) {
-                true => self.merge.gap((&self.table, &latest), (self.id, self.settings)),
+                true => self.merge.gap((&self.table, &latest), self.settings),
                 false => {
                     Some("keys may be missing: the keyspace was deleted or renamed meanwhile".to_owned())
                 }

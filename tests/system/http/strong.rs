@@ -159,6 +159,31 @@ fn strong_keys_are_listed_traced_and_counted() {
 }
 
 #[test]
+fn a_node_that_returns_brings_no_deleted_key_into_a_listing() {
+    let mut cluster = cluster();
+    let mut store = cluster.store_in("s", 0);
+    for number in 0..20 {
+        store.put(format!("k{number}"), "value").unwrap();
+    }
+    cluster.await_replicas("s", 20);
+    cluster.nodes[2].stop();
+    cluster.settle();
+    for number in 1..20 {
+        store.delete(format!("k{number}")).unwrap();
+    }
+    wait_until("the tombstones to be reaped", || {
+        cluster.nodes[..2].iter().all(|node| cluster.keys_at(node, "s") == Some(1)).then_some(())
+    });
+
+    cluster.start_node(2);
+    cluster.settle();
+    let listed: Vec<_> = store.keys("k").unwrap().map(|listed| listed.unwrap().key).collect();
+    assert_eq!(listed, ["k0"]);
+    let keys = &http(&mut cluster.nodes[0]).get("/v1/keys?keyspace=s").json()["keys"];
+    assert_eq!([&keys[0]["key"], &keys[1]], [&json!("k0"), &Value::Null]);
+}
+
+#[test]
 fn without_a_majority_only_a_local_read_is_answered_and_says_so() {
     let mut cluster = cluster();
     let (mut http, local) = (http(&mut cluster.nodes[0]), format!("{KEY}&r=1"));

@@ -38,7 +38,7 @@ pub struct ListedKey {
 /// The merge of all nodes' key lists, in their common order.
 #[derive(Debug)]
 pub struct Merge {
-    is_strong: bool,
+    keyspace: KeyspaceId,
     /// True if some member has failed, or was not asked at all.
     has_silent_node: bool,
     sources: BTreeMap<NodeId, Source>,
@@ -69,15 +69,19 @@ pub struct Copies {
     /// value, or has a transaction's lock, which may contain a committed value. It is also so if the key is strong and
     /// some node could not be listed: that node may hold a value with a later ballot than the others' tombstone.
     pub may_exist: bool,
+    /// True if the key may have no value, although the newest copy has one. That is so if the key is strong, some owner
+    /// has listed no value for it, and no majority of the owners has listed one. A node that was away while the key was
+    /// deleted still has its copy, after the others have dropped their tombstones.
+    pub is_disputed: bool,
 }
 
 impl Merge {
     /// Starts a listing on each node, after the cursor `after`.
-    pub fn new(nodes: impl IntoIterator<Item = NodeId>, after: Cursor, is_strong: bool) -> Self {
+    pub fn new(nodes: impl IntoIterator<Item = NodeId>, after: Cursor, keyspace: KeyspaceId) -> Self {
         let start = after.map(position);
         let source =
             |node| (node, Source { keys: VecDeque::new(), progress: Progress::After(start.clone()) });
-        Self { is_strong, has_silent_node: false, sources: nodes.into_iter().map(source).collect() }
+        Self { keyspace, has_silent_node: false, sources: nodes.into_iter().map(source).collect() }
     }
 
     /// Records that some member is not among the listed nodes.
@@ -99,14 +103,16 @@ impl Merge {
         }
     }
 
-    /// The next key of the merged listings, unless a page must be fetched first or there is none.
-    pub fn pop(&mut self) -> Option<Copies> {
+    /// The next key of the merged listings, unless a page must be fetched first or there is none. `table` is the
+    /// routing table from before the listing.
+    pub fn pop(&mut self, table: &Table) -> Option<Copies> {
         let fronts = self.sources.values().filter_map(|source| source.keys.front());
         let least = fronts.map(|front| &front.0).min()?.clone();
         if self.scanned().is_some_and(|scanned| scanned.as_ref() < Some(&least)) {
             return None;
         }
-        let is_strong = self.is_strong;
+        let is_strong = self.keyspace.is_strong();
+        let lacks_majority = is_strong && self.lacks_majority(&least, table);
         let mut may_exist = is_strong && self.has_silent_node;
         let fronts =
             self.sources.values_mut().filter_map(|source| source.keys.pop_front_if(|it| it.0 == least));
@@ -116,7 +122,23 @@ impl Merge {
         let newest = copies.max_by_key(|copy| {
             copy.siblings.iter().map(|&(dot, stamp, _)| ((!is_strong).then_some(stamp), dot)).max()
         })?;
-        Some(Copies { newest, may_exist })
+        let is_disputed = lacks_majority && has_value(&newest);
+        Some(Copies { newest, may_exist, is_disputed })
+    }
+
+    /// Whether some owner has listed no value at `position`, and no majority of the owners has listed one.
+    fn lacks_majority(&self, position: &Position, table: &Table) -> bool {
+        let (mut owners, mut with_value, mut without_value) = (0, 0, 0);
+        for owner in table.holders_of((self.keyspace, position.0)) {
+            owners += 1;
+            let Some(source) = self.sources.get(&owner) else { continue };
+            match source.keys.front() {
+                Some((first, copy)) if first == position && has_value(copy) => with_value += 1,
+                None if matches!(source.progress, Progress::Failed(_)) => {}
+                Some(_) | None => without_value += 1,
+            }
+        }
+        without_value > 0 && with_value <= owners / 2
     }
 
     /// The cursor for continuing the listing, valid once [`pop`](Self::pop) returns `None`. It is `None` at the end.
@@ -139,15 +161,11 @@ impl Merge {
 
     /// Returns the reason why the finished listing may have missed keys, or `None` if it is complete. `tables` are the
     /// routing tables from before and after the listing.
-    pub fn gap(
-        &self,
-        tables: (&Table, &Table),
-        (id, settings): (KeyspaceId, KeyspaceSettings),
-    ) -> Option<String> {
+    pub fn gap(&self, tables: (&Table, &Table), settings: KeyspaceSettings) -> Option<String> {
         let complete =
             self.sources.iter().filter(|(_, source)| matches!(source.progress, Progress::Complete));
         let listed: BTreeSet<NodeId> = complete.map(|(&node, _)| node).collect();
-        let uncertain = uncertain_sectors(tables, (id, settings), &listed);
+        let uncertain = uncertain_sectors(tables, (self.keyspace, settings), &listed);
         let silent = tables.0.present().map(|(node, _)| node).filter(|node| !listed.contains(node));
         let silent: Vec<String> = silent.map(|node| node.to_string()).collect();
         let mut why = match silent.as_slice() {
@@ -206,9 +224,13 @@ fn cursor((sector, tag, key): Position) -> (SectorId, Key) {
     if key.is_empty() { veiled(sector, tag) } else { (sector, key) }
 }
 
+fn has_value(copy: &DumpEntry) -> bool {
+    copy.siblings.iter().any(|&(_, _, bytes)| bytes.is_some())
+}
+
 fn may_have_value(copy: &DumpEntry) -> bool {
     let is_locked = |actor, stamp| actor == Actor::default() && is_pinned(stamp);
-    copy.siblings.iter().any(|&(dot, stamp, bytes)| bytes.is_some() || is_locked(dot.actor, stamp))
+    has_value(copy) || copy.siblings.iter().any(|&(dot, stamp, _)| is_locked(dot.actor, stamp))
 }
 
 /// Counts the sectors that fewer than N - W + 1 owners listed, where an acknowledged write may have been missed.

@@ -4,6 +4,18 @@ use super::*;
 use crate::ring::{Sector, Slot};
 use crate::types::{ClusterId, Dot, Epoch, Stamp};
 
+const EVENTUAL: KeyspaceId = KeyspaceId(0);
+const STRONG: KeyspaceId = KeyspaceId::FIRST_STRONG;
+
+/// A table with five sectors, whose three copies are on these nodes in both keyspaces.
+fn table_of(owners: [u32; 3]) -> Table {
+    let sector =
+        Sector { conf_epoch: Epoch(1), slots: owners.map(|node| Slot::Settled(NodeId(node))).to_vec() };
+    let mut table = Table { sectors: vec![sector; 5], ..Table::new(ClusterId(1), 3, 1) };
+    table.keyspaces.insert(STRONG, table.keyspaces[&EVENTUAL].clone());
+    table
+}
+
 fn entry((position, has_value): (&Position, &bool)) -> DumpEntry {
     let sibling = (Dot::default(), Stamp::default(), has_value.then_some(1));
     DumpEntry { sector: position.0, key: position.2.clone(), siblings: vec![sibling] }
@@ -32,16 +44,19 @@ fn each_key_comes_once_however_copies_differ_and_wherever_the_listing_is_resumed
     }
     wanted.sort();
     wanted.dedup();
+    let table = table_of([1, 2, 3]);
     for resumes in [false, true] {
-        let (mut merge, mut keys) = (Merge::new(nodes.keys().copied(), None, false), Vec::new());
+        let (mut merge, mut keys) = (Merge::new(nodes.keys().copied(), None, EVENTUAL), Vec::new());
         while !merge.wanted().is_empty() {
             merge
                 .wanted()
                 .into_iter()
                 .for_each(|(node, after)| merge.add(node, Ok(page(&nodes[&node], after))));
-            keys.extend(std::iter::from_fn(|| merge.pop()).filter(|it| it.may_exist).map(|it| it.newest.key));
+            keys.extend(
+                std::iter::from_fn(|| merge.pop(&table)).filter(|it| it.may_exist).map(|it| it.newest.key),
+            );
             if resumes && merge.rest().is_some() {
-                merge = Merge::new(nodes.keys().copied(), merge.rest(), false);
+                merge = Merge::new(nodes.keys().copied(), merge.rest(), EVENTUAL);
             }
         }
         assert!(keys.iter().eq(wanted.iter().map(|position| &position.2)));
@@ -52,15 +67,35 @@ fn each_key_comes_once_however_copies_differ_and_wherever_the_listing_is_resumed
 #[test]
 fn a_deleted_strong_key_may_exist_while_a_node_is_silent() {
     let deleted = BTreeMap::from([(position((SectorId(0), "k".into())), false)]);
-    let may_exist = |is_strong, is_silent| {
-        let mut merge = Merge::new([1, 2, 3].map(NodeId), None, is_strong);
+    let may_exist = |keyspace, is_silent| {
+        let mut merge = Merge::new([1, 2, 3].map(NodeId), None, keyspace);
         merge.add(NodeId(1), Ok(page(&deleted, None)));
         merge.add(NodeId(2), Ok(page(&deleted, None)));
         merge.add(NodeId(3), if is_silent { Err("it is down".to_owned()) } else { Ok(page(&deleted, None)) });
-        merge.pop().unwrap().may_exist
+        merge.pop(&table_of([1, 2, 3])).unwrap().may_exist
     };
-    assert!(may_exist(true, true));
-    assert!(!may_exist(true, false) && !may_exist(false, true));
+    assert!(may_exist(STRONG, true));
+    assert!(!may_exist(STRONG, false) && !may_exist(EVENTUAL, true));
+}
+
+#[test]
+fn a_strong_key_that_most_owners_lack_is_disputed() {
+    // One letter for each of four nodes, of which the last is no owner: a value, a tombstone, no copy, or a failure.
+    let is_disputed = |keyspace, copies: &str| {
+        let mut merge = Merge::new([1, 2, 3, 4].map(NodeId), None, keyspace);
+        for (node, copy) in (1..).map(NodeId).zip(copies.chars()) {
+            let at = position((SectorId(0), "k".into()));
+            let entries = Vec::from_iter("vt".contains(copy).then(|| entry((&at, &(copy == 'v')))));
+            merge.add(node, if copy == 'f' { Err("it is down".to_owned()) } else { Ok((entries, None)) });
+        }
+        merge.pop(&table_of([1, 2, 3])).unwrap().is_disputed
+    };
+    for copies in ["--v-", "f-v-", "t-v-", "--vv", "---v"] {
+        assert!(is_disputed(STRONG, copies) && !is_disputed(EVENTUAL, copies), "{copies}");
+    }
+    for copies in ["vvv-", "-vv-", "fvv-", "ffv-", "--t-"] {
+        assert!(!is_disputed(STRONG, copies), "{copies}");
+    }
 }
 
 #[test]
@@ -83,7 +118,7 @@ fn a_page_in_another_order_or_without_progress_is_not_merged() {
     let mut keys = ["a", "b", "c"].map(|key| position((SectorId(1), Key::from(key))));
     keys.sort();
     let is_merged = |order: &[usize], next: Cursor| {
-        let mut merge = Merge::new([NodeId(1)], Some(cursor(keys[0].clone())), false);
+        let mut merge = Merge::new([NodeId(1)], Some(cursor(keys[0].clone())), EVENTUAL);
         merge.add(NodeId(1), Ok((order.iter().map(|&at| entry((&keys[at], &true))).collect(), next)));
         merge.failures().count() == 0
     };
