@@ -4,6 +4,9 @@
 #
 #   tools/release.sh [DIR]      installs them in DIR, by default target/optimized
 #
+# It builds gtstore, gtstore-load and gtstore-social. gtstore-manager and gtstore-storage are links to gtstore, which
+# contains both.
+#
 # The profile comes from a cluster under load on this machine. This needs an llvm-profdata of the compiler's LLVM
 # version: $LLVM_PROFDATA if set, otherwise the compiler's own, which is installed through rustup if missing (component
 # llvm-tools). RUSTFLAGS is honoured, for example -Ctarget-cpu=native to build for this machine only. The Redis
@@ -15,7 +18,8 @@ case "${1-}" in -*) sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0"; exit 2 ;; esac
 out=${1:+$(realpath "$1")}
 cd "$(dirname "$0")/.."
 out=${out:-target/optimized}
-programs=(gtstore gtstore-manager gtstore-storage gtstore-load gtstore-social)
+programs=(gtstore gtstore-load gtstore-social)
+servers=(gtstore-manager gtstore-storage)
 host=$(rustc -vV | sed -n 's/^host: //p')
 find_profdata() { find "$(rustc --print sysroot)" -name llvm-profdata -type f | head -n 1; }
 profdata=${LLVM_PROFDATA:-$(find_profdata)}
@@ -118,4 +122,5 @@ rm -rf target/guided
 build guided "-Cprofile-use=$work/merged" "${programs[@]}"
 mkdir -p "$out"
 for program in "${programs[@]}"; do install "target/guided/$host/release/$program" "$out"; done
-echo "in $out: ${programs[*]}"
+for server in "${servers[@]}"; do ln -sf gtstore "$out/$server"; done
+echo "in $out: ${programs[*]} ${servers[*]}"
