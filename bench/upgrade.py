@@ -101,21 +101,26 @@ class Bank:
         return f"{bank}\n  watcher: {len(stored)} keys, {missed} missed", wrong + missed
 
 
+def connect_to(port: str) -> resp.Redis:
+    connection = socket.create_connection(("127.0.0.1", int(port)), PATIENCE)
+    if tls := os.environ.get("GTSTORE_TLS"):
+        context = ssl.create_default_context(cafile=f"{tls}/ca.pem")
+        context.load_cert_chain(f"{tls}/cert.pem", f"{tls}/key.pem")
+        connection = context.wrap_socket(connection, server_hostname="member.gtstore.internal")
+    return resp.Redis(connection)
+
+
 class Redis:
     """Like a cluster client, it repeats a command at the next node after a lost connection or TRYAGAIN."""
 
     def __init__(self, ports: list[str]) -> None:
-        self.ports = itertools.cycle(ports)
+        self.ports = collections.deque(ports)
         self.link: resp.Redis | None = None
         self.retries: collections.Counter[str] = collections.Counter()
 
     def connect(self) -> resp.Redis:
-        connection = socket.create_connection(("127.0.0.1", int(next(self.ports))), PATIENCE)
-        if tls := os.environ.get("GTSTORE_TLS"):
-            context = ssl.create_default_context(cafile=f"{tls}/ca.pem")
-            context.load_cert_chain(f"{tls}/cert.pem", f"{tls}/key.pem")
-            connection = context.wrap_socket(connection, server_hostname="member.gtstore.internal")
-        return resp.Redis(connection)
+        self.ports.rotate(-1)
+        return connect_to(self.ports[-1])
 
     def ask(self, command: str) -> str | None:
         """The reply, which must be a number or one word; None for nil or an error."""
@@ -137,27 +142,65 @@ class Redis:
             time.sleep(GAP)
 
 
-def queue(producer: Redis, worker: Redis) -> tuple[str, int]:
+class SentinelClient(Redis):
+    """It connects to the master that a sentinel names. Nodes of 0.2.0 are no sentinels, so while only those answer, it
+    connects to any node."""
+
+    def __init__(self, ports: list[str]) -> None:
+        super().__init__(ports)
+        self.named_connections = 0
+
+    def connect(self) -> resp.Redis:
+        has_sentinel = False
+        self.ports.rotate(-1)
+        for port in self.ports:
+            try:
+                sentinel = connect_to(port)
+                with sentinel.socket, sentinel.replies:
+                    length = sentinel.ask("SENTINEL", "get-master-addr-by-name", "mymaster")
+                    address = [sentinel.reply("SENTINEL") for _ in range(int(length or 0))]
+            except (resp.Refused, OSError):
+                continue
+            has_sentinel = True
+            if address:
+                master = connect_to(str(address[1]))
+                self.named_connections += 1
+                return master
+        if has_sentinel:
+            raise ConnectionError("no sentinel names a master")
+        return connect_to(self.ports[0])
+
+
+def queue(name: str, producer: Redis, worker: Redis) -> tuple[str, int]:
     """A reliable queue. A job stays in `taken` until it is done, so a lost reply delays or repeats it."""
+    jobs, taken = f"{name}:jobs", f"{name}:taken"
     pushed, done = set(), []
 
     def work() -> None:
         while not is_over.is_set():
-            if job := worker.ask("BLMOVE jobs taken LEFT RIGHT 1"):
+            if job := worker.ask(f"BLMOVE {jobs} {taken} LEFT RIGHT 1"):
                 done.append(job)
-                worker.ask(f"LREM taken 1 {job}")
+                worker.ask(f"LREM {taken} 1 {job}")
 
     working = threading.Thread(target=work)
     working.start()
     while not is_over.wait(GAP):
         job = f"job{time.monotonic_ns()}"
-        if producer.ask(f"RPUSH jobs {job}"):
+        if producer.ask(f"RPUSH {jobs} {job}"):
             pushed.add(job)
     working.join()
-    while left := worker.ask("LPOP taken") or worker.ask("LPOP jobs"):
+    while left := worker.ask(f"LPOP {taken}") or worker.ask(f"LPOP {jobs}"):
         done.append(left)
     lost, retries = len(pushed - set(done)), dict(producer.retries + worker.retries)
-    return f"queue: {len(pushed)} jobs, {lost} lost, {len(done) - len(set(done))} twice; retries: {retries}", lost
+    return f"{name}: {len(pushed)} jobs, {lost} lost, {len(done) - len(set(done))} twice; retries: {retries}", lost
+
+
+def sentinel_queue(ports: list[str]) -> tuple[str, int]:
+    producer, worker = SentinelClient(ports), SentinelClient(ports[::-1])
+    line, lost = queue("sentinel", producer, worker)
+    if not (producer.named_connections and worker.named_connections):
+        complain("sentinel: a client has never connected to a master that a sentinel has named")
+    return f"{line}; {producer.named_connections + worker.named_connections} connections to a named master", lost
 
 
 def eventual(programs: str, rate: str) -> tuple[str, int]:
@@ -175,10 +218,11 @@ def eventual(programs: str, rate: str) -> tuple[str, int]:
 
 def clients(directory: str, old: str, new: str, rate: str, *ports: str) -> None:
     bank, producer, worker = Bank(old), Redis(list(ports)), Redis(list(reversed(ports)))
-    producer.ask("DEL jobs")
+    producer.ask("DEL queue:jobs")
     loaded = pathlib.Path(directory, "loaded")
     with ThreadPoolExecutor() as pool:
-        runs = [pool.submit(bank.run), pool.submit(queue, producer, worker), pool.submit(eventual, new, rate)]
+        runs = [pool.submit(bank.run), pool.submit(queue, "queue", producer, worker)]
+        runs += [pool.submit(sentinel_queue, list(ports)), pool.submit(eventual, new, rate)]
         loaded.touch()
         while loaded.exists():
             time.sleep(0.1)

@@ -4,9 +4,10 @@
 #   bench/upgrade.sh --old DIR [--modes open,secure] [--containers] [--managers 3] [--rate 200] [--seconds 1]
 #                    [--keys 4000] [--steps-back 1]
 #
-# DIR has the programs of the previous release. Four nodes serve a bank and a watcher (both with the old client), a
-# Redis queue, and --rate eventual requests a second, while sectors with --keys keys move. Each restart is followed by
-# --seconds of rest. After the finish the cluster gets --managers managers.
+# DIR has the programs of the previous release. Four nodes serve a bank and a watcher (both with the old client
+# library), two Redis queues (one through Sentinel, as soon as a node offers it), and --rate eventual requests a second,
+# while sectors with --keys keys move. Each restart is followed by --seconds of rest. After the finish the cluster gets
+# --managers managers.
 # With --containers each server is a container, whose image is replaced.
 # Exits with 1 if anything is lost, a request fails after its client's own retry, or the old programs refuse a
 # directory before the finish or accept one after it. Needs a release build and python3, and for containers Docker.
