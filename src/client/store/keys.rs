@@ -1,6 +1,6 @@
 //! The methods of [`Store`] that list keys. They fetch the nodes' pages, which `client::listing` merges.
 
-use super::{Store, told, unexpected};
+use super::{Store, entry, told, unexpected};
 use crate::{
     Call, ClientReply, ClientRequest, Epoch, Error, ErrorKind, Key, KeyspaceId, KeyspaceInfo,
     KeyspaceSettings, ListedKey, NodeId, Provenance, Target,
@@ -133,7 +133,7 @@ impl Listing {
                 page => merge.add(node, page.map_err(|error| error.text)),
             }
         }
-        let keys = existing(&mut merge, &self.table, store);
+        let keys = existing(&mut merge, (&self.table, self.keyspace.0), store);
         self.merge = Some(merge);
         Ok(Some(keys))
     }
@@ -175,21 +175,27 @@ fn page(reply: ClientReply) -> Result<Page, Error> {
 
 /// Takes the next keys from the merge, and keeps those that have a value. If a key's copies do not show whether it has
 /// one, a quorum read decides.
-fn existing(merge: &mut Merge, table: &Table, store: &mut Store) -> Vec<ListedKey> {
+fn existing(merge: &mut Merge, (table, keyspace): (&Table, KeyspaceId), store: &mut Store) -> Vec<ListedKey> {
     let (mut keys, mut doubtful) = (Vec::new(), Vec::new());
     while let Some(copies) = merge.pop(table) {
         let lengths = copies.newest.siblings.iter().filter_map(|sibling| Some(sibling.2? as usize));
         match ListedKey::new(&copies.newest.key, lengths) {
             Some(listed) if !copies.is_disputed => keys.push(listed),
-            Some(_) | None => doubtful.extend(copies.may_exist.then_some(copies.newest.key)),
+            newest => doubtful.extend(copies.may_exist.then_some((copies.newest.key, newest))),
         }
     }
-    for (key, read) in doubtful.iter().zip(store.get_many(&doubtful)) {
+    // A strong key is read from a majority even if the store reads single copies, because a copy may be stale.
+    let quorum = if keyspace.is_strong() { 0 } else { store.options.r };
+    let get = |store: &Store, (key, _): &(Key, _)| Call::Get { item: store.item(key, quorum) };
+    // Only the lengths are kept, because every key of a page may be in doubt, and have a large value.
+    let lengths = |answer| Ok(Vec::from_iter(entry(answer)?.values.iter().map(|it| it.value.len())));
+    let reads = store.many(&doubtful, get, lengths);
+    for ((key, newest), read) in doubtful.into_iter().zip(reads) {
         keys.extend(match read {
-            Ok(entry) => ListedKey::new(key, entry.values.iter().map(|version| version.value.len())),
-            // The read has failed, so list the key anyway. A caller that reads it then gets the error, whereas a key
-            // that was left out would go unnoticed.
-            Err(_) => ListedKey::new(key, std::iter::once(0)),
+            Ok(lengths) => ListedKey::new(&key, lengths.into_iter()),
+            // The key has a collection, or the read has failed, so list the key anyway. A caller that reads it then
+            // gets the error, whereas a key that was left out would go unnoticed.
+            Err(_) => newest.or_else(|| ListedKey::new(&key, std::iter::once(0))),
         });
     }
     keys
