@@ -208,6 +208,28 @@ fn an_empty_successor_is_the_last_resort_and_the_old_directory_the_first() {
 }
 
 #[test]
+fn a_replacement_is_advised_only_after_the_other_dead_nodes_are_back() {
+    let mut survey = five(&[3, 4]);
+    survey.replaced.insert(NodeId(3), NodeId(5));
+    let said = report(&survey);
+    assert!(said.contains("first start node 4, and only then run 'gtstore cluster replace 3 5"), "{said}");
+}
+
+#[test]
+fn a_keyspace_that_is_refused_entirely_does_not_overstate_the_share_of_another() {
+    let mut survey = five(&[3, 4]);
+    let table = survey.table.as_mut().unwrap();
+    let together = KeyspaceId(KeyspaceId::FIRST_STRONG.0 + 1);
+    let mut keyspace = table.keyspaces[&KeyspaceId::FIRST_STRONG].clone();
+    keyspace.name = "queue".to_owned();
+    table.keyspaces.insert(together, keyspace);
+    table.homes.now.insert(together, SectorId(1));
+    let json = json_outlook(&survey);
+    let verdict = json["verdict"].as_str().unwrap();
+    assert!(verdict.contains("locks, queue are refused in 2 to 5 of 5 sectors, depending on"), "{verdict}");
+}
+
+#[test]
 fn a_share_is_rounded_neither_to_none_nor_to_all() {
     assert_eq!([0, 1, 614, 1023, 1024].map(|part| percent(part, 1024)), [0, 1, 60, 99, 100]);
 }

@@ -52,12 +52,15 @@ impl Wording {
     fn emptied(text: String, nodes: &BTreeSet<NodeId>, dead: NodeId, new: NodeId) -> Self {
         let mut step = format!("If the old directory of node {dead} still exists, restart the node with it.");
         let others = nodes - &BTreeSet::from([dead]);
+        let mut first = String::new();
         if !others.is_empty() {
             step += &format!(" Start {} again too.", names(&others));
+            // The replacement is filled from the nodes that are up, and those that are down may have newer writes.
+            first = format!("first start {}, and only then ", names(&others));
         }
         let last_resort = format!(
-            "If that directory is lost for good, run 'gtstore cluster replace {dead} {new} --apply'. Writes that only \
-             it had are lost."
+            "If that directory is lost for good, {first}run 'gtstore cluster replace {dead} {new} --apply'. Writes \
+             that only it had are lost."
         );
         let text = format!("{text}, and the new, empty node {new} has the address of node {dead}");
         Self { last_resort: Some(last_resort), ..Self::new(text, step) }

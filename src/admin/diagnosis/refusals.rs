@@ -142,9 +142,15 @@ pub(super) fn in_doubt(survey: &Survey) -> Option<Finding> {
 }
 
 impl Keys {
-    /// The affected sectors as text: `512 of 1024 sectors`, or `all 1024 sectors`.
+    /// The affected sectors as text: `512 of 1024 sectors`, or `all 1024 sectors`. They are counted for each keyspace,
+    /// because one that is kept together is hit in all its sectors at once, and would hide the share of the others.
     pub(super) fn share(&self) -> String {
-        match self.sectors.len() {
+        let counts = || self.shares.values().copied();
+        let (least, most) = (counts().min().unwrap_or(0), counts().max().unwrap_or(0));
+        match most {
+            _ if least < most => {
+                format!("{least} to {most} of {} sectors, depending on the keyspace", self.of)
+            }
             1 if self.of == 1 => "the one sector".to_owned(),
             all if all == self.of => format!("all {all} sectors"),
             some => format!("{some} of {} sectors", self.of),
