@@ -1,7 +1,7 @@
 //! The safeguards around evicting a node. The node must not answer any more, and the operator must consent if keys
 //! would be lost. The operator is also warned that the node's certificate stays valid until it is revoked.
 
-use super::names::Names;
+use super::names::{Names, mention};
 use super::survey::{Replies, Roster, answered};
 use gtstore_protocol::ring::{Change, Table};
 use gtstore_protocol::types::{NodeId, SectorId};
@@ -55,19 +55,16 @@ pub fn certificate_note(names: &Names, dead: &BTreeSet<NodeId>) -> Option<String
     let note = |&node: &NodeId| {
         let holder = names.holder_of(node).filter(|&it| names.held_by(it).count() == 1)?;
         Some(format!(
-            "The certificate of node {} stays valid, and gives access to all data. Unless its successor uses it, run \
+            "The certificate of {} stays valid, and gives access to all data. Unless its successor uses it, run \
              'gtstore certs revoke {holder}'.",
-            names.label(node)
+            mention(&names.label(node))
         ))
     };
     if let Some(notes) = dead.iter().map(note).collect::<Option<Vec<_>>>() {
         return Some(notes.join("\n"));
     }
-    let whose = if dead.len() == 1 {
-        format!("node {}", names.label(*first))
-    } else {
-        "each of these nodes".to_owned()
-    };
+    let whose =
+        if dead.len() == 1 { mention(&names.label(*first)) } else { "each of these nodes".to_owned() };
     Some(format!(
         "The certificate of {whose} stays valid, and gives access to all data. Unless its successor uses it, find \
          it with 'gtstore certs list', and run 'gtstore certs revoke NAME'."

@@ -115,7 +115,7 @@ impl Names {
 
     /// Replaces node numbers with node names in a text for people. It handles `node 1`, `nodes 1, 2`, and the operands
     /// of a command such as `cluster replace 1 2`. It leaves ranges such as `nodes 1 to 10` unchanged, and also text in
-    /// double quotes, which may be a user's key.
+    /// double quotes, which may be a user's key. The word `node` or `nodes` is dropped before names such as `node-4`.
     pub fn label_text(&self, text: &str) -> String {
         let (mut labelled, mut rest, mut is_list) = (String::new(), text, false);
         let mut is_replaced = false;
@@ -133,10 +133,32 @@ impl Names {
             let is_quoted = labelled.matches('"').count() % 2 == 1;
             let node = number.parse().ok().filter(|_| is_node && !is_quoted).map(NodeId);
             let label = node.map(|node| if is_operand { self.word(node) } else { self.label(node) });
+            if node.is_some() && !is_operand {
+                labelled.truncate(labelled.len() - self.needless_noun(before, from).len());
+            }
             labelled += label.as_deref().filter(|label| !from.starts_with(label)).unwrap_or(number);
             rest = after;
         }
         labelled + rest
+    }
+
+    /// The `node ` or `nodes ` at the end of `before`, if each node that `from` begins with has a name that says so
+    /// itself. Otherwise it is empty.
+    fn needless_noun(&self, before: &str, from: &str) -> &'static str {
+        let is_said = |number: &str| {
+            number.trim_matches([',', ' ']).parse().is_ok_and(|it| says_node(&self.label(NodeId(it))))
+        };
+        let after_list =
+            from.trim_start_matches(|letter: char| letter.is_ascii_digit() || ", ".contains(letter));
+        let mut numbers = from[..from.len() - after_list.len()].split_terminator(", ");
+        if ends_with_word(before, "nodes ") && !after_list.starts_with("to ") && numbers.clone().all(is_said)
+        {
+            "nodes "
+        } else if ends_with_word(before, "node ") && numbers.next().is_some_and(is_said) {
+            "node "
+        } else {
+            ""
+        }
     }
 
     /// The node's name, if typing it means this node and no other.
@@ -146,6 +168,16 @@ impl Names {
         let is_shared = self.named.values().any(|it| it.node != node && it.name == name && counts(it.node));
         (!is_shared).then_some(name)
     }
+}
+
+/// A node's label as part of a sentence: `node 2` and `node db2`, but `node-2` alone.
+pub fn mention(label: &str) -> String {
+    if says_node(label) { label.to_owned() } else { format!("node {label}") }
+}
+
+/// Whether a label begins with the word `node`, as `node-4` and `node4` do.
+fn says_node(label: &str) -> bool {
+    label.strip_prefix("node").is_some_and(|rest| rest.starts_with(|letter: char| !letter.is_alphabetic()))
 }
 
 /// Whether a text may mention a node by its number, so that it is worth asking for the names.
@@ -199,6 +231,21 @@ mod tests {
             assert_eq!(names.label_text(labelled), labelled);
         }
         assert!(!mentions_node("3 nodes are up"));
+    }
+
+    #[test]
+    fn the_word_node_is_not_repeated_before_a_name_that_begins_with_it() {
+        let names = names(&["node-1", "node2", "nodejs"], &[1, 2, 3]);
+        for (text, labelled) in [
+            ("Node 1 is down, as seen by nodes 2, 3", "node-1 is down, as seen by nodes node2, nodejs"),
+            ("nodes 1, 2, and node 3 or node 4", "node-1, node2, and node nodejs or node 4"),
+            ("by node 1, 2 of 3 replicas, on node 2.", "by node-1, 2 of 3 replicas, on node2."),
+            ("nodes 1, 2 to 14, and \"node 1\"", "nodes node-1, 2 to 14, and \"node 1\""),
+        ] {
+            assert_eq!(names.label_text(text), labelled);
+            assert_eq!(names.label_text(labelled), labelled);
+        }
+        assert_eq!(["node-1", "db2", "2"].map(mention), ["node-1", "node db2", "node 2"]);
     }
 
     #[test]

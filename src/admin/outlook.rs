@@ -92,7 +92,7 @@ fn verdict(survey: &Survey, checkup: &Checkup, states: &BTreeMap<NodeId, NodeSta
             text += &format!("; {}", state_clause(&nodes, state));
         }
     }
-    sentence(&checkup.names.label_text(&text))
+    checkup.names.label_text(&sentence(&text))
 }
 
 /// A clause such as "nodes 1, 2 are down".

@@ -1,6 +1,6 @@
 //! The members in one status: their states as letters and words, whether they make a quorum, and notes on them.
 
-use super::names::Names;
+use super::names::{Names, mention};
 use gtstore_protocol::ring::{MemberState, Table};
 use gtstore_protocol::types::Health;
 use gtstore_protocol::wire::client::{ClusterStatus, NodeStatus};
@@ -62,27 +62,27 @@ pub fn advice(status: &ClusterStatus, names: &Names) -> Option<String> {
     let named = |state: MemberState| {
         let nodes = status.nodes.iter().filter(|node| node.state == state);
         let ids: Vec<String> = nodes.map(|node| names.label(node.node)).collect();
-        (!ids.is_empty()).then(|| ids.join(", "))
+        (!ids.is_empty()).then(|| mention(&ids.join(", ")))
     };
     let waiting = named(MemberState::Waiting).map(|ids| {
-        format!("Waiting: node {ids}: owns nothing until it is to join: 'gtstore cluster join NODE...'.")
+        format!("Waiting: {ids}: owns nothing until it is to join: 'gtstore cluster join NODE...'.")
     });
     let leaving = named(MemberState::Leaving).map(|ids| {
         format!(
-            "Leaving: node {ids}: hands over what it has, as 'gtstore cluster transfers' shows. Stop it when \
+            "Leaving: {ids}: hands over what it has, as 'gtstore cluster transfers' shows. Stop it when \
              its log says\n'safe to stop', or when it is no longer in this table."
         )
     });
     let lost = status.nodes.iter().filter(|node| node.state == MemberState::Lost).map(|lost| {
-        let id = names.label(lost.node);
+        let id = mention(&names.label(lost.node));
         let is_namesake = |it: &&NodeStatus| {
             let has_name = names.of(lost.node).is_some_and(|name| names.of(it.node) == Some(name));
             it.node > lost.node && it.state == MemberState::Joining && (it.addr == lost.addr || has_name)
         };
         match status.nodes.iter().find(is_namesake) {
-            Some(new) => format!("Evicted: node {id}: node {} takes its place.", names.label(new.node)),
+            Some(new) => format!("Evicted: {id}: {} takes its place.", mention(&names.label(new.node))),
             None => format!(
-                "Evicted: node {id}: it cannot rejoin; with an empty directory its machine joins as a new node."
+                "Evicted: {id}: it cannot rejoin; with an empty directory its machine joins as a new node."
             ),
         }
     });
@@ -96,8 +96,10 @@ pub fn advice(status: &ClusterStatus, names: &Names) -> Option<String> {
     let successor = dead.zip(new).filter(|_| status.moving == 0).map(|(dead, new)| {
         let (dead, new) = (names.word(dead.node), names.word(new.node));
         format!(
-            "Joining: node {new}: it waits while node {dead} is down. If that is lost for good: 'gtstore cluster \
-             replace {dead} {new} --apply'."
+            "Joining: {}: it waits while {} is down. If that is lost for good: 'gtstore cluster replace {dead} {new} \
+             --apply'.",
+            mention(&new),
+            mention(&dead)
         )
     });
     let lines: Vec<String> = [successor, waiting, leaving].into_iter().flatten().chain(lost).collect();

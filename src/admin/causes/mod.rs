@@ -169,7 +169,7 @@ impl Cause {
         object([
             ("kind", self.kind.into()),
             ("nodes", self.nodes.iter().filter(|&&node| node != MANAGER).map(|node| node.0).collect()),
-            ("text", sentence(&names.label_text(text)).into()),
+            ("text", names.label_text(&sentence(text)).into()),
             ("down_seconds", self.down_s.into()),
             ("next_step", names.label_text(next_step).into()),
             ("last_resort", last_resort.as_deref().map(|step| names.label_text(step)).into()),
@@ -180,7 +180,7 @@ impl Cause {
     }
 }
 
-/// Gives a clause a capital letter and a full stop.
+/// Gives a clause a capital letter and a full stop. Put the nodes' names in afterwards, so that they keep their case.
 pub(crate) fn sentence(clause: &str) -> String {
     let mut text = format!("{clause}.");
     if let Some(initial) = text.get_mut(..1) {

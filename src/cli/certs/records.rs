@@ -14,6 +14,7 @@ use gtstore_access::admin::{AccessReply, AccessRequest, Reach};
 use gtstore_access::certs::Invitation;
 use gtstore_access::names::is_loopback;
 use gtstore_admin::access::{Record, json_invitation};
+use gtstore_admin::names::Names;
 use gtstore_admin::survey::answered;
 use gtstore_client::{Store, Target};
 use gtstore_net::clock;
@@ -140,7 +141,8 @@ fn managers(store: &mut Store) -> Vec<String> {
 
 pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let records = ask_records(store)?;
-    print(store, out, &records)
+    let (names, managers) = ask_users(store, out.format == Format::Table);
+    print(out, &records, &names, &managers)
 }
 
 /// Fetches the manager's list of certificates, invitations and revocations. As a side effect, the manager first adds to
@@ -170,12 +172,13 @@ pub(crate) fn renew(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     }
     let mut servers = records(reply);
     servers.retain(|record| record.is_member == Some(true) && matches!(record.state, "valid" | "renewing"));
-    print(store, out, &servers)?;
-    servers.retain(|record| record.state == "renewing");
-    if servers.is_empty() {
+    let late: Vec<&Record> = servers.iter().filter(|record| record.state == "renewing").collect();
+    let (names, managers) = ask_users(store, out.format == Format::Table || !late.is_empty());
+    print(out, &servers, &names, &managers)?;
+    if late.is_empty() {
         return Ok(());
     }
-    let late = joined(servers.iter().map(|record| &record.name), ", ");
+    let late = joined(late.iter().map(|record| managers.describe(record, &servers, &names)), ", ");
     let text = format!(
         "not renewed yet: {late}. A server that is down renews when it is back; one that runs logs why it cannot. \
          Revoke the certificate of one that is gone for good"
@@ -253,13 +256,17 @@ fn records(reply: CertsReply) -> Vec<Record> {
     gtstore_admin::access::records(reply, clock::wall())
 }
 
-fn print(store: &mut Store, out: &mut Output<'_>, records: &[Record]) -> CommandResult {
-    let names = &ask_names(store, Target::Manager);
+/// Which servers use which certificates. The managers are asked only if wanted, since a dead one costs a timeout.
+fn ask_users(store: &mut Store, wants_managers: bool) -> (Names, Managers) {
+    let names = ask_names(store, Target::Manager);
+    let group = if wants_managers { ask_group(store).ok() } else { None };
+    (names, group.map(|group| Managers::ask(store, &group)).unwrap_or_default())
+}
+
+fn print(out: &mut Output<'_>, records: &[Record], names: &Names, managers: &Managers) -> CommandResult {
     if out.format == Format::Json {
         return out.json(records.iter().map(|record| record.json(names)).collect::<Value>());
     }
-    let group = if out.format == Format::Table { ask_group(store).ok() } else { None };
-    let managers = group.map(|group| Managers::ask(store, &group)).unwrap_or_default();
     let row = |record: &Record| {
         let mut row = record.fields().map(|(_, text)| cell(text)).to_vec();
         if record.is_standing && out.format == Format::Table {

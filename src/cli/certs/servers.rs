@@ -3,7 +3,7 @@
 use crate::access;
 use gtstore_access::admin::{AccessReply, AccessRequest};
 use gtstore_admin::access::Record;
-use gtstore_admin::names::Names;
+use gtstore_admin::names::{Names, mention};
 use gtstore_admin::survey::REPLY_TIMEOUT_MS;
 use gtstore_client::{Store, Target};
 use gtstore_protocol::certificate::Holder;
@@ -44,8 +44,8 @@ impl Managers {
     /// The server that uses a certificate, as `certs list` shows it; `None` if there is none, or it is not known.
     pub(crate) fn server_of(&self, record: &Record, names: &Names) -> Option<String> {
         if let Some(node) = names.held_by(record.id).last() {
-            let what = if names.is_former(node) { "former node" } else { "node" };
-            return Some(format!("{what} {}", names.label(node)));
+            let former = if names.is_former(node) { "former " } else { "" };
+            return Some(format!("{former}{}", mention(&names.label(node))));
         }
         if let Some(addr) = self.addr_of(record.id) {
             return Some(format!("manager {addr}"));
@@ -56,6 +56,17 @@ impl Managers {
             silent if silent.is_empty() => Some("no manager".to_owned()),
             silent => Some(format!("perhaps {silent}")),
         }
+    }
+
+    /// One of the `servers`' certificates in a message. Where its name does not tell the server, as with every manager
+    /// of a group, its id and its user are added.
+    pub(crate) fn describe(&self, record: &Record, servers: &[Record], names: &Names) -> String {
+        let Record { name, id, .. } = record;
+        if servers.iter().all(|other| other.id == *id || other.name != *name) {
+            return name.clone();
+        }
+        let user = self.server_of(record, names).map(|server| format!(", used by {server}"));
+        format!("{name} (certificate {id}{})", user.unwrap_or_default())
     }
 
     /// A line for each manager's certificate that none of these managers uses, with the command that revokes it.
@@ -109,6 +120,16 @@ mod tests {
             holder: holder.map(Holder),
         };
         Managers((1..).zip(holders).map(manager).collect())
+    }
+
+    #[test]
+    fn a_message_tells_the_managers_of_a_group_apart() {
+        let (records, names) = ([1, 2].map(record), Names::default());
+        let group = managers(&[Some(1), None]);
+        let expected = |id, user| format!("manager (certificate {}, used by {user})", Holder(id));
+        assert_eq!(group.describe(&records[0], &records, &names), expected(1, "manager m1"));
+        assert_eq!(group.describe(&records[1], &records, &names), expected(2, "perhaps m2"));
+        assert_eq!(group.describe(&records[0], &records[..1], &names), "manager");
     }
 
     #[test]

@@ -9,6 +9,7 @@ use crate::screen::Screen;
 use crate::suggest;
 use gtstore_admin::diagnosis::explain_damage;
 use gtstore_admin::json::{json_owners, json_shares, share};
+use gtstore_admin::names::mention;
 use gtstore_admin::plan::WEIGHT_USUAL;
 use gtstore_admin::standing::{LETTERS, state_letters};
 use gtstore_admin::status::Known;
@@ -98,7 +99,7 @@ pub(crate) fn owners(store: &mut Store, out: &mut Output<'_>, key: &[u8]) -> Com
         let addr = table.members.get(&slot.holder()).map_or("?", |member| member.addr.as_str());
         let note = match slot {
             Slot::Settled(_) => String::new(),
-            Slot::Moving { new, .. } => format!("moving to node {}", names.label(*new)),
+            Slot::Moving { new, .. } => format!("moving to {}", mention(&names.label(*new))),
         };
         cells(&[&at, &names.label(slot.holder()), &addr, &note])
     });
