@@ -163,12 +163,13 @@ impl DevCluster {
         self.await_group();
         // Ids are given in the order of joining. The first node of a new cluster joins alone, so that node 1 has the
         // ports that clients are told to use. The others start together: they then share an epoch, and returning nodes
-        // may need each other.
+        // may need each other. In a secure cluster all new nodes join in turn, because each is shown by the name in its
+        // certificate, and `node-3` must be node 3.
         let are_new =
             self.found.numbers.iter().all(|number| !self.dir.join(format!("node-{number}")).exists());
         for number in self.found.numbers.clone() {
             match self.add_server(number) {
-                Ok(0) if are_new => self.await_id(0)?,
+                Ok(at) if are_new && (at == 0 || self.secure.is_some()) => self.await_id(at)?,
                 Ok(_) => {}
                 Err(failure) => self.note_failed(self.nodes.len() - 1, failure)?,
             }

@@ -17,3 +17,16 @@ fn a_secure_dev_cluster_is_closed_and_stays_so() {
     std::fs::remove_dir_all(dir.path().join("tls")).unwrap();
     assert!(complaint(dev(&[], "get k\n")).contains("--tls"));
 }
+
+#[test]
+fn the_name_of_each_node_of_a_secure_dev_cluster_has_its_number() {
+    let args = ["dev", "--any-ports", "--secure", "--managers", "3", "--nodes", "4"];
+    let said = printed(gtstore(&[], &args, "status -o json\n"));
+    let status = said.lines().find(|line| line.starts_with('{')).expect(&said);
+    let status: serde_json::Value = serde_json::from_str(status).unwrap();
+    let nodes = status["nodes"].as_array().unwrap();
+    assert_eq!(nodes.len(), 4);
+    for node in nodes {
+        assert_eq!(node["name"], format!("node-{}", node["id"]), "{said}");
+    }
+}
