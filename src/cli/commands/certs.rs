@@ -205,6 +205,10 @@ the manager's address into config.toml there, so that later commands need no opt
 that file is replaced. 'join' asks before it replaces a certificate, or needs -y, --yes. A node
 needs no 'join': gtstore-storage reads the same variables.
 
+'list' shows the certificates and invitations that the managers know. 'init' works without a
+manager, so an 'admin' certificate from it is valid before it is listed. It is listed once it has
+been used for a 'certs' command, or the acting manager has found it in its DIR/admin during one.
+
 'renew' makes all servers renew now, and waits for them; exit code 4 if one has not. They also
 do so by themselves when a third of the time is left. 'renew DIR' renews a user's certificate,
 also one that was signed under a wrong clock. Programs that run with DIR take it up.
