@@ -44,16 +44,17 @@ macro_rules! table {
 
 table! {
     HOST = both("host", Text("NAME", machine),
-        "the name or address at which other machines reach this one; `auto` is its host name. All ports then listen \
-         on all interfaces, and the server advertises the name and has it in its certificate")
+        "the name or address at which other machines reach this one; `auto` means its host name. With it, all ports \
+         listen on all interfaces, and the server gives this name to others and puts it in its certificate")
         .told("only this machine reaches it");
-    MANAGER = node("manager", List("HOST[:PORT][,...]", addr_list), "where the manager is; several are tried in turn")
+    MANAGER = node("manager", List("HOST[:PORT][,...]", addr_list),
+        "the address of the manager that keeps the cluster's list of nodes. Several addresses are tried in turn")
         .told("where it was last time or the invitation says, else 127.0.0.1:7400").alias("GTSTORE_MANAGER");
     DATA_DIR = both("data-dir", Path("DIR"), "where the server keeps its files")
         .usually(Usual::Told("gtstore-data/manager", "gtstore-data/storage-PORT"));
     CONFIG = both("config", Path("FILE"),
-        "a TOML file with these flags' names as keys, which SIGHUP reloads. Variables such as `PREFIX_DATA_DIR` \
-         beat the file, and flags beat both")
+        "a TOML file of settings, whose keys are the names of these flags. SIGHUP reloads it. Variables such as \
+         `PREFIX_DATA_DIR` override the file, and flags override both")
         .place(Place::NoFile);
     PRINT_CONFIG = both("print-config", Switch, "check the settings, print each with its source, and exit")
         .place(Place::FlagOnly);
@@ -63,146 +64,180 @@ table! {
 
     TLS = both("tls", Path("DIR"),
         "the directory with ca.pem, cert.pem and key.pem (or ca.crt, tls.crt and tls.key). It turns on TLS, logins \
-         and the audit; see `gtstore help certs`");
+         and the audit log; see `gtstore help certs`");
     INVITATION = node("invitation", Kind::Secret(invitation),
-        "what `gtstore certs invite` has printed, with which the node fills its `--tls` directory")
+        "the invitation that `gtstore certs invite` has printed. The node uses it to get a certificate, which it \
+         saves in its `--tls` directory")
         .place(Place::NoFlag).alias(INVITATION_VARIABLE);
     INVITATION_FILE = node("invitation-file", Path("FILE"),
-        "a file with an invitation, in place of `$GTSTORE_INVITATION`. It may go once the node has its certificate")
+        "a file that holds the invitation, in place of `$GTSTORE_INVITATION`. You can delete it once the node has \
+         its certificate")
         .alias(INVITATION_FILE_VARIABLE);
     MEMBER_NAME = both("member-name", Text("NAME", member_name),
-        "the DNS name that the certificates of all servers have, and no others")
+        "the DNS name that marks a certificate as a server's. Every server's certificate must have it, and no \
+         client's may")
         .usually(Usual::Word(USUAL_MEMBER_NAME));
-    OPEN = both("open", Switch, "do not warn that this server is open beyond loopback");
+    OPEN = both("open", Switch,
+        "do not warn that other machines can use this server without a login");
 
     MANAGERS = manager("managers", List("HOST[:PORT],...", addr_list),
-        "three or five managers, the same list on each. They form a group once all answer");
+        "the addresses of all three or five managers of a new cluster. Give each of them the same list. They start \
+         working once all of them answer");
     JOIN = manager("join", List("HOST[:PORT][,...]", addr_list),
-        "with an empty directory, wait as a candidate of this manager; see `gtstore help cluster managers`");
-    ALONE = manager("alone", Switch, "go on as the only manager, because the majority is gone for good")
+        "the address of a running manager. A new manager with an empty directory registers there, and waits until \
+         you add it; see `gtstore help cluster managers`");
+    ALONE = manager("alone", Switch,
+        "make this the cluster's only manager. Use it once, and only if a majority of the managers is lost for good")
         .place(Place::FlagOnly);
-    REP = manager("rep", Number("K", 1, REPLICAS_MAX as u64), "copies of each key in a new cluster")
+    REP = manager("rep", Number("K", 1, REPLICAS_MAX as u64),
+        "how many nodes store a copy of each key in a new cluster")
         .told("3");
     MIN_NODES = manager("min-nodes", Number("K", 0, u16::MAX as u64),
-        "nodes that must have joined before anything is served; fixed when the cluster is made")
+        "how many nodes must join before a new cluster serves requests. It cannot be changed later")
         .told("`--rep`");
     SECTORS = manager("sectors", Number("Q", 1, SECTORS_MAX as u64),
-        "slices of the hash space, a power of two; fixed when the cluster is made")
+        "how many sectors the keys are hashed into. A sector is a range of hash slots that moves between nodes as a \
+         whole. The number is a power of two, and cannot be changed later")
         .told("1024");
     PROFILE = manager("profile", Choice(&["default", "gtstore"]),
-        "the largest key and value: 1024 B and 1 MiB, or with `gtstore` 20 B and 1000 B; fixed when the cluster \
-         is made")
+        "the size limits of a new cluster: `default` allows keys of 1024 B and values of 1 MiB, and `gtstore` allows \
+         20 B and 1000 B. They cannot be changed later")
         .told("default");
     EVICT_AFTER = manager("evict-after", Seconds(EVICT_AFTER_SECONDS_MIN),
-        "evict a node that has been down for this long, as 1800 or 30m, and rebuild its copies elsewhere. It cannot \
-         rejoin, so stay well above the time of a restart")
+        "remove a node from the cluster once it has been down for this long, such as 1800 or 30m, and rebuild its \
+         copies on other nodes. An evicted node cannot rejoin, so allow much more time than a restart takes")
         .told("never").reloads();
     EVICT_SINGLE_COPIES = manager("evict-single-copies", Switch,
-        "let `--evict-after` drop the keys of keyspaces that have one copy")
+        "let `--evict-after` also evict a node that holds the only copy of some keys. Those keys are then lost")
         .reloads();
 
-    ZONE = node("zone", Text("NAME", zone), "this node's failure domain; copies go to different zones");
+    ZONE = node("zone", Text("NAME", zone),
+        "the rack or availability zone of this node. The copies of a key are placed in different zones");
     MACHINE = node("machine", Text("NAME", machine_name),
-        "the machine that this node runs on, where its address does not show that, as in a container; copies go to \
-         different machines")
+        "the machine that this node runs on, if its address does not show that, as in a container. The copies of a \
+         key are placed on different machines")
         .told("the host of `--advertise`");
     WEIGHT = node("weight", Number("W", 1, u16::MAX as u64),
-        "share of the data relative to other nodes. For a member, use `gtstore cluster weight`")
+        "how much data this node gets, relative to the other nodes' weights. Once the node has joined, change it \
+         with `gtstore cluster weight`")
         .usually(Usual::Number(100));
-    MANUAL = node("manual", Switch, "own nothing before `gtstore cluster join` says so");
-    LEAVE_ON_STOP = node("leave-on-stop", Switch, "when told to stop, hand everything over first, and leave for good")
+    MANUAL = node("manual", Switch,
+        "make a new node wait, without any data, until you add it with `gtstore cluster join`");
+    LEAVE_ON_STOP = node("leave-on-stop", Switch,
+        "when the node is told to stop, first move all its data to other nodes, and leave the cluster for good")
         .reloads();
     TRANSFER_BYTES_PER_SECOND = node("transfer-bytes-per-second", ANY_SIZE,
-        "bytes of moving sectors sent in a second; 0: as many as clients leave room for")
+        "the most bytes per second that this node sends when data moves to another node. With 0, it sends as fast as \
+         the load from clients allows")
         .usually(Usual::Number(0)).reloads();
     MEMORY_BYTES = node("memory-bytes", Text("SIZE", crate::memory::check_budget),
-        "memory for keys, cache and clients together, as 4GiB or 25%. Near it, puts are refused")
+        "the memory budget for keys, cached values and client connections together, such as 4GiB or 25%. Near this \
+         limit, the node refuses to store values, but reads and deletes go on")
         .told("all RAM, or the cgroup limit");
     CACHE_BYTES = node("cache-bytes", Size(0, usize::MAX as u64),
-        "most memory for cached values, as 512MiB. `memory` keyspaces may use as much again")
+        "the most memory for caching values that are on disk, such as 512MiB. Keyspaces with the durability `memory` \
+         may use the same amount in addition")
         .told("a quarter of the memory budget");
-    HINT_BYTES = node("hint-bytes", ANY_SIZE, "disk for the hints of each node that is away")
+    HINT_BYTES = node("hint-bytes", ANY_SIZE,
+        "the most disk space for hints, per unreachable node. Hints are the writes that this node keeps for another \
+         until that is back")
         .usually(Usual::Number(HINT_BYTES_MAX)).reloads();
     COMPARE_EVERY = node("compare-every", Seconds(0),
-        "pause between rounds of anti-entropy; 0: only after an outage, or when an owner lacks data")
+        "the pause between rounds of anti-entropy, in which nodes compare their copies and repair differences. With \
+         0, they compare only after an outage, or when a node lacks data")
         .usually(Usual::Number(COMPARE_EVERY_MS / 1000));
     REAP_AFTER = node("reap-after", Seconds(0),
-        "least age at which tombstones and expired values are reaped; keep it above timeouts and clock errors")
+        "how long the records of deleted and expired keys are kept before they are removed for good. Keep it longer \
+         than request timeouts and the differences between clocks")
         .usually(Usual::Number(REAP_AFTER_MS / 1000));
-    DISK_RESERVE_BYTES = node("disk-reserve-bytes", ANY_SIZE, "free space below which puts are refused")
+    DISK_RESERVE_BYTES = node("disk-reserve-bytes", ANY_SIZE,
+        "the free disk space below which the node refuses to store values. Reads and deletes go on")
         .told("1 % of the disk, 64MiB to 4GiB; at most a quarter");
     DISK_QUOTA_BYTES = node("disk-quota-bytes", Size(QUOTA_BYTES_MIN, u64::MAX),
-        "what the data directory may use, reserve included")
+        "the most disk space that the data directory may use, including `--disk-reserve-bytes`")
         .told("the disk");
     SEGMENT_BYTES = node("segment-bytes", Size(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX),
-        "size of log segments. Each node uses up to a quarter less, so that they do not all start one at once")
+        "the size of each file of the node's data log. Each node uses up to a quarter less, so that the nodes do not \
+         all start a new file at once")
         .told("64MiB, less on a disk below 1GiB").hidden();
     SCRUB_BYTES_PER_SECOND = node("scrub-bytes-per-second", ANY_SIZE,
-        "rate at which sealed segments are checked for corruption; 0: never")
+        "how many bytes per second the node reads to check its finished log files for corruption; 0 turns the check \
+         off")
         .usually(Usual::Number(limits::SCRUB_BYTES_PER_SECOND)).hidden();
 
     LISTEN = both("listen", Listen, "where to listen for nodes and clients; port 0 picks a free one")
         .usually(Usual::Told("127.0.0.1:7400; with `--host` 0.0.0.0:7400",
             "127.0.0.1:7401; with `--host` 0.0.0.0:7401"));
-    ADVERTISE = node("advertise", Advertised, "where other nodes reach this one")
+    ADVERTISE = node("advertise", Advertised,
+        "the address that other nodes are told to use for this node")
         .told("`--host`, else the address listened on");
-    ADVERTISE_CLIENTS = node("advertise-clients", Advertised, "where clients reach it, as through a port mapping")
+    ADVERTISE_CLIENTS = node("advertise-clients", Advertised,
+        "the address that clients of the native protocol are told to use for this node, for example behind a port \
+         mapping")
         .told("`--advertise`");
-    HTTP = both("http", ListenOrOff, "where to answer HTTP: the web console, keys, metrics")
+    HTTP = both("http", ListenOrOff,
+        "where to listen for HTTP, which serves the web console, the HTTP API and the metrics")
         .told("127.0.0.1, or with `--host` the address of `--listen`; 1000 above its port");
     HTTP_HOST = both("http-host", List("NAME[,...]", http_hosts),
-        "names that browsers and proxies may send as Host, beside `--host`, localhost, addresses, and over TLS the \
-         names in the certificate")
+        "further names that browsers and proxies may send in the Host header. IP addresses, localhost, the name in \
+         `--host` and, over TLS, the names in the certificate are always accepted")
         .reloads();
     HTTP_ORIGIN = both("http-origin", List("ORIGIN[,...]", origins),
-        "origins whose web pages may read and write, as `http://localhost:3000`");
+        "the origins whose web pages may read and write keys from a browser (CORS), such as `http://localhost:3000`");
     HTTP_KEYSPACE = both("http-keyspace", Text("NAME", keyspace),
-        "the keyspace of earlier stores' clients, at `/?key=`, `/get` and `/put`")
+        "the keyspace behind the paths `/?key=`, `/get` and `/put`, which exist for the HTTP clients of two earlier \
+         key-value stores")
         .told("default");
     HTTP_ROLE = node("http-role", Choice(&["leader", "follower"]),
-        "how to answer the two-phase-commit store's clients. A follower votes on writes, in the oldest strong \
-         keyspace unless `--http-keyspace` names another")
+        "the role that this node plays for HTTP clients of the earlier store that used two-phase commit. A follower \
+         votes on writes, and uses the oldest strong keyspace unless `--http-keyspace` names another")
         .usually(Usual::Word("leader"));
-    REDIS = node("redis", ListenOrOff, "where to answer Redis clients")
+    REDIS = node("redis", ListenOrOff,
+        "where to listen for Redis clients")
         .told("127.0.0.1, or with `--host` the address of `--listen`; 7379 to 7399 for its ports 7401 to 7421, else \
                a free port");
     ADVERTISE_REDIS = node("advertise-redis", Advertised,
-        "where clients of Sentinel and Redis Cluster reach it, as through a port mapping")
+        "the address that Sentinel and Redis Cluster clients are told to use for this node, for example behind a \
+         port mapping")
         .told("the address of `--redis`; for 0.0.0.0 the host that clients are given");
     SENTINEL = node("sentinel", ListenOrOff,
-        "where to answer only as a sentinel, which the Redis port does too. Without a port, 26379 to 26399 for its \
-         ports 7401 to 7421, else a free one")
+        "an extra address that answers only Sentinel commands, which the Redis port also answers. If you give no \
+         port, nodes on the ports 7401 to 7421 use 26379 to 26399, and others use a free port")
         .told("off");
     REDIS_SENTINEL = node("redis-sentinel", List("NAME[,...]|off", master_names),
-        "the names by which Sentinel's clients ask for their master; the same on all nodes")
+        "the master names that Sentinel clients may ask for. Give all nodes the same names")
         .told("mymaster");
     REDIS_CLUSTER = node("redis-cluster", Choice(&["on", "off"]),
-        "whether Redis clients are told of a cluster; with off, the node is a plain Redis in every answer")
+        "whether the node presents itself as part of a Redis Cluster. With off, it answers like a standalone Redis")
         .usually(Usual::Word("on"));
     REDIS_DURABILITY = node("redis-durability", Choice(&["os", "sync"]),
-        "durability of the numbered Redis databases that are first used through this node")
+        "when a write counts as stored, in the Redis databases that are first used through this node: with `os` once \
+         the operating system has it, and with `sync` once it is synced to disk")
         .usually(Usual::Word("os"));
     REDIS_PLACEMENT = node("redis-placement", Choice(&["together", "spread"]),
-        "whether each of those databases stays on one set of owners, or is spread over all nodes")
+        "where a Redis database that is first used through this node keeps its keys: `together` puts them all on the \
+         same few nodes, and `spread` distributes them over all nodes")
         .usually(Usual::Word("together"));
-    REDIS_NOTIFY = node("redis-notify", Text("LETTERS", classes), "`notify-keyspace-events`, until a client sets it");
+    REDIS_NOTIFY = node("redis-notify", Text("LETTERS", classes),
+        "the value of the Redis setting `notify-keyspace-events`, until a client changes it with CONFIG SET");
     REDIS_ORDER = node("redis-order", Choice(&["all", "slot"]),
-        "which commands of a Redis connection take effect in their order: all, or for faster pipelines only those \
-         whose keys share a hash slot")
+        "which pipelined commands of a Redis connection take effect in the order in which they were sent: `all` of \
+         them, or with `slot` only those whose keys share a hash slot, which is faster")
         .usually(Usual::Word("all"));
-    REDIS_SCRIPTS = node("redis-scripts", Choice(&["on", "off"]), "whether it runs Lua scripts")
+    REDIS_SCRIPTS = node("redis-scripts", Choice(&["on", "off"]),
+        "whether Redis clients may run Lua scripts on this node")
         .usually(Usual::Word("on"));
     REDIS_STEP_BYTES = node("redis-step-bytes", Size(0, STEP_BYTES_MAX as u64),
-        "the most data that one Redis command, MULTI or script reads, changes or answers. A twelfth of the node's \
-         free memory, or a third of its free disk space, applies if that is less")
+        "the most data that one Redis command, MULTI or script may read, change or return. The limit is lower if a \
+         twelfth of the node's free memory, or a third of its free disk space, is less")
         .usually(Usual::Number(STEP_BYTES_MAX as u64));
 
     ALLOW_FAULT_INJECTION = node("allow-fault-injection", Switch,
-        "let clients cut this node off from others (`partition` of `gtstore dev`): for demonstrations, never where \
-         data matters");
+        "let clients cut this node off from other nodes, as the command `partition` of `gtstore dev` does. Use it \
+         only for demonstrations, and never with data that matters");
     CHECK = node("check", Path("DIR"),
-        "verify a data directory that no node runs on, change nothing, and exit: 0 if it is sound, 1 if anything is \
-         damaged")
+        "check the data directory of a stopped node without changing it, and exit with 0 if it is intact, or with 1 \
+         if anything is damaged")
         .place(Place::FlagOnly);
     DUMP = node("dump", Path("DIR"), "print a data directory's log records as JSON Lines, and exit like `--check`")
         .place(Place::FlagOnly);
