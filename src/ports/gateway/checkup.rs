@@ -1,7 +1,7 @@
 //! `/v1/cluster/health`, `/healthz`, `/readyz`: cluster health, liveness and readiness.
 
 use super::ask::{ask_all, ask_status, ask_table};
-use super::driver::run;
+use super::driver::take;
 use super::keys::{json, respond};
 use super::problem::problem;
 use super::{Answered, Gateway, Next};
@@ -14,9 +14,11 @@ use gtstore_admin::rounds::{self, Listing};
 use gtstore_admin::survey::{self, Survey};
 use gtstore_protocol::client::Target;
 use gtstore_protocol::http::{Method, Request, Response};
-use gtstore_protocol::types::Now;
+use gtstore_protocol::ring::Table;
+use gtstore_protocol::types::{Health, NodeId, Now};
 use gtstore_protocol::wire::client::ClusterStatus;
 use gtstore_protocol::wire::group::GroupView;
+use gtstore_protocol::wire::peer::Address;
 
 /// `GET /v1/cluster/health`: what `gtstore health` says, with the state of each server.
 pub(super) fn health() -> Answered {
@@ -45,15 +47,30 @@ pub(super) fn ask_survey(
     listing: Listing,
     then: impl FnOnce(Survey) -> Answered + Send + 'static,
 ) -> Answered {
-    let begin = move |status: ClusterStatus, table| match status.nodes.is_empty() {
+    let begin = move |status: ClusterStatus, table: Option<Table>| match status.nodes.is_empty() {
         true => then(Survey { status, table, ..Survey::default() }),
-        false => run(rounds::begin(status, table, listing), then),
+        false => {
+            let may_list = table.as_ref().is_none_or(|table| can_list_prepared(&status, table));
+            take(rounds::begin(status, table, listing).map(then), may_list)
+        }
     };
     ask_status(|_, _, status| {
         if !status.serving {
             return begin(status, None);
         }
         ask_table(move |_, _, table| begin(status, Some(table)))
+    })
+}
+
+/// Whether each strong keyspace's list of prepared transactions has a majority of owners that are not down. A listing
+/// without that is refused, and the node counts it as a failed request. An open web console would then show its own
+/// health checks as errors.
+fn can_list_prepared(status: &ClusterStatus, table: &Table) -> bool {
+    let is_down =
+        |node: &NodeId| status.nodes.iter().any(|row| row.node == *node && row.health == Health::Down);
+    table.keyspaces.keys().filter(|id| id.is_strong()).all(|&id| {
+        let shard = (id, table.sector_of(&Address::directory(id).key));
+        2 * table.holders_of(shard).filter(is_down).count() < table.holders_of(shard).count()
     })
 }
 

@@ -25,16 +25,20 @@ pub(super) fn ask_contact(then: impl FnOnce(Now, Contact) -> Answered + Send + '
 /// Sends the requests of an administrative procedure with the caller's rights, until it ends. Then continues with its
 /// result.
 pub(super) fn run<T: 'static>(step: Step<T>, then: impl FnOnce(T) -> Answered + Send + 'static) -> Answered {
-    take(step.map(then))
+    take(step.map(then), true)
 }
 
-/// Runs an administrative procedure to its end. Its result is the next action for the HTTP request.
-fn take(step: Step<Answered>) -> Answered {
+/// Runs an administrative procedure to its end. Its result is the next action for the HTTP request. Without `may_list`,
+/// the procedure gets no list of the prepared transactions.
+pub(super) fn take(step: Step<Answered>, may_list: bool) -> Answered {
+    let go_on = move |step: Step<Answered>| take(step, may_list);
     match step {
         Step::Calls { calls, timeout_ms, next } => {
-            ask_all(calls, timeout_ms, |_, _, outcomes| take(next(outcomes)))
+            ask_all(calls, timeout_ms, move |_, _, outcomes| go_on(next(outcomes)))
         }
-        Step::Broadcast(broadcast, next) => operator::ask_servers(*broadcast, |replies| take(next(replies))),
+        Step::Broadcast(broadcast, next) => {
+            operator::ask_servers(*broadcast, move |replies| go_on(next(replies)))
+        }
         Step::Manager { may_be_group, next } => {
             let (status, security) = (survey::status(), survey::security());
             let mut calls = vec![status.call(Target::Manager), security.call(Target::Manager)];
@@ -44,14 +48,14 @@ fn take(step: Step<Answered>) -> Answered {
                 let status = outcomes.next().map(|outcome| status.read(outcome));
                 let security = outcomes.next().map(|outcome| security.read(outcome));
                 let group = outcomes.next().and_then(|outcome| survey::managers().read(outcome).ok());
-                take(next(FromManager { status, security, group }))
+                go_on(next(FromManager { status, security, group }))
             })
         }
-        Step::Prepared(call, next) => Next::with_caller(|caller| {
-            if caller.is_some_and(|caller| !caller.meets(Need::Role(Role::Transactions))) {
-                return take(next(None));
+        Step::Prepared(call, next) => Next::with_caller(move |caller| {
+            if !may_list || caller.is_some_and(|caller| !caller.meets(Need::Role(Role::Transactions))) {
+                return go_on(next(None));
             }
-            Next::ask(*call, REPLY_TIMEOUT_MS, |_, _, outcome| take(next(Some(outcome))))
+            Next::ask(*call, REPLY_TIMEOUT_MS, move |_, _, outcome| go_on(next(Some(outcome))))
         }),
         Step::Done(answered) => answered,
     }

@@ -1,12 +1,13 @@
 //! Strong keyspaces over HTTP: conditions, commands, batches, local reads and metrics.
 
 use super::client::{Answer, Http};
-use super::{http, status};
+use super::{http, metric, status};
 use crate::common::cluster::Cluster;
 use crate::common::preload::Preload;
 use crate::common::{Stop, wait_until};
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::Health;
 use serde_json::{Value, json};
 
 const KEY: &str = "/v1/kv/k?keyspace=s";
@@ -195,6 +196,22 @@ fn without_a_majority_only_a_local_read_is_answered_and_says_so() {
     assert_eq!((http.get(KEY).status, post(&mut http, "append", "s").status), (503, 503));
     let read = http.get(&local);
     assert_eq!((read.text().as_str(), read.header("x-gtstore-read").as_deref()), ("value", Some("local")));
+}
+
+#[test]
+fn a_health_check_without_a_majority_is_no_failed_request() {
+    let mut cluster = cluster();
+    cluster.await_table();
+    cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
+    wait_until("two nodes to be down", || {
+        let status = cluster.status_of(&cluster.nodes[0].addr())?;
+        (status.nodes.iter().filter(|row| row.health == Health::Down).count() == 2).then_some(())
+    });
+    let node = &mut cluster.nodes[0];
+    let failed = metric(node, "gtstore_requests_failed_total");
+    let health = http(node).get("/v1/cluster/health").json();
+    assert_eq!([&health["state"], &health["prepared"]], [&json!("unavailable"), &Value::Null]);
+    assert_eq!(metric(node, "gtstore_requests_failed_total"), failed);
 }
 
 #[test]
