@@ -21,7 +21,7 @@ fn an_administrator_adds_a_reader_of_one_prefix_and_closes_the_cluster() {
     for (page, text) in [
         ("Users", "default/ann:*"),
         ("Tokens", "<i>shop"),
-        ("Certificates", "node node-0"),
+        ("Certificates", "node-0"),
         ("Audit", "user add ann; read default/ann:*"),
         ("Security", "Lacks"),
     ] {
@@ -43,7 +43,7 @@ fn a_dead_node_is_not_said_to_lack_the_latest_rules() {
     closed.cluster.nodes[0].kill();
     browser.open(&format!("http://{}/#/access/security", closed.http[1]));
     log_in(&browser, "", &token);
-    browser.wait_for(".view", "The manager has no contact with node node-0.");
+    browser.wait_for(".view", "The manager has no contact with node-0.");
     assert!(!browser.text(".view").contains("not confirmed"));
 }
 

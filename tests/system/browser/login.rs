@@ -35,7 +35,7 @@ fn a_login_is_asked_for_decides_what_is_offered_and_is_asked_for_again_when_it_h
     lasts_through_a_reload_and_is_hidden_from_other_ports(&browser, &closed);
     browser.wait_for("tbody tr", "up");
     assert_eq!(browser.text("tbody .named a"), "node-0", "a node is shown by its name alone");
-    browser.wait_for("#served", "Served by node node-0,");
+    browser.wait_for("#served", "Served by node-0,");
     offers_a_reader_of_one_prefix_nothing_else(&browser);
 
     closed.change(Change::DropUser("ann".to_owned()));

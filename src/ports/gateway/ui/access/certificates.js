@@ -1,6 +1,6 @@
 // The certificates and invitations by their end: inviting, renewing and revoking.
 
-import { nodeName, quoted, UNKNOWN } from "../core/format.js";
+import { nodePhrase, quoted, UNKNOWN } from "../core/format.js";
 import { known } from "../core/poll.js";
 import { el, fill, update } from "../parts/dom.js";
 import { field } from "../parts/form.js";
@@ -19,7 +19,7 @@ const COLUMNS = [
   { head: "Name", kind: "wide", cell: ({ name, id }) => el("span.named", null, name, el("small", null, code(id))) },
   {
     head: "For",
-    cell: ({ kind, node }) => (node ? link(`#/cluster/nodes/${node}`, `node ${nodeName(node)}`) : kind ?? UNKNOWN),
+    cell: ({ kind, node }) => (node ? link(`#/cluster/nodes/${node}`, nodePhrase(node)) : kind ?? UNKNOWN),
   },
   {
     head: "State",

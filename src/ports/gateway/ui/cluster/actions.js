@@ -1,7 +1,7 @@
 // Join, Drain, Weight, Balance, Repair and Cancel: what each asks, and how it is worded.
 
 import { ask } from "../core/api.js";
-import { nodeName, nodes, nodeWord } from "../core/format.js";
+import { nodePhrase, nodes, nodeWord } from "../core/format.js";
 import { confirmAction } from "../parts/confirm.js";
 import { inform } from "../parts/dialog.js";
 import { el } from "../parts/dom.js";
@@ -22,7 +22,7 @@ export const join = (ids) =>
 /** @param {number} node */
 export const drain = (node) =>
   changeMembers([{ change: "leave", node }], {
-    title: `Drain node ${nodeName(node)}?`,
+    title: `Drain ${nodePhrase(node)}?`,
     effect: "It hands all its data to the other nodes, leaves the cluster for good, and stops.",
     verb: "Drain the node",
     command: () => `gtstore cluster leave ${nodeWord(node)} --apply`,
@@ -33,13 +33,13 @@ export function weigh(node) {
   const input = el("input", { type: "number", min: 0, max: 65535, required: true, value: memberOf(node)?.weight });
   const submit = (weight = input.valueAsNumber) =>
     changeMembers([{ change: "weight", node, weight }], {
-      title: `Give node ${nodeName(node)} the weight ${weight}?`,
+      title: `Give ${nodePhrase(node)} the weight ${weight}?`,
       effect: "Sectors move until the shares follow the weights, as far as copies and zones allow.",
       verb: "Apply the plan",
       command: () => `gtstore cluster weight ${nodeWord(node)} ${weight} --apply`,
     });
   const fields = [field("Weight", input, "100 is usual, 200 twice the share, and 0 none.")];
-  return askForm({ title: `Weight of node ${nodeName(node)}`, fields, verb: "Show the plan", submit });
+  return askForm({ title: `Weight of ${nodePhrase(node)}`, fields, verb: "Show the plan", submit });
 }
 
 export function balance() {

@@ -2,7 +2,7 @@
 //
 // The new node is started with --manual, so that its share is reviewed before it joins.
 
-import { capital, nodeName, nodes, nodeWord } from "../core/format.js";
+import { capital, nodePhrase, nodes, nodeWord } from "../core/format.js";
 import { follow, known } from "../core/poll.js";
 import { el, update } from "../parts/dom.js";
 import { askForm, field } from "../parts/form.js";
@@ -73,7 +73,7 @@ export function replace(node) {
   function submit(by = Number(heir.value) || null) {
     if (heir.value === "new") throw new Error(NOT_THERE);
     return changeMembers([{ change: "replace", node, by }], {
-      title: `Replace node ${nodeName(node)}?`,
+      title: `Replace ${nodePhrase(node)}?`,
       effect: "Its copies are rebuilt from the other owners.",
       verb: "Replace the node",
       command: () => `gtstore cluster replace ${(by ? [node, by] : [node]).map(nodeWord).join(" ")} --apply`,
@@ -86,5 +86,5 @@ export function replace(node) {
     `It has been down${downFor(node)}, and catches up by itself when it returns. A replaced node can never return.`,
   );
   const fields = [hint, field("Rebuild its copies on", heir, spare), start.node, status];
-  return askLive({ title: `Replace node ${nodeName(node)}`, fields, submit }, draw);
+  return askLive({ title: `Replace ${nodePhrase(node)}`, fields, submit }, draw);
 }

@@ -1,6 +1,6 @@
 // Network: who hears whom and how quickly, as a matrix, and what each side of a partition refuses.
 
-import { capital, counted, latency, nodeName, nodes } from "../core/format.js";
+import { capital, counted, latency, nodeName, nodePhrase, nodes } from "../core/format.js";
 import { el, update } from "../parts/dom.js";
 import { memberOf, nodeLabel, nodeLink, nodeState, noNodes } from "../parts/health.js";
 import { table } from "../parts/table.js";
@@ -86,7 +86,7 @@ function matrix(rows, isRoomy, slowUs) {
     if (id === observer) return el("td");
     const [level, mark] = CELLS[seen] ?? ["bad", "✕"];
     const from = observer ? nodeLabel(observer) : "Manager";
-    const title = `${from} to node ${nodeName(id)}: ${us ? latency(us) : seen}`;
+    const title = `${from} to ${nodePhrase(id)}: ${us ? latency(us) : seen}`;
     const pace = us ? (us >= slowUs ? ".slow" : ".timed") : "";
     // On a phone the unit may go to a second line.
     const text = us ? latency(us).replace("\u00a0", " ") : mark;
@@ -117,7 +117,7 @@ function unheard(rows) {
   const observers = (sights) =>
     sights.length > OBSERVERS_NAMED_MAX
       ? counted(sights.length, "server")
-      : sights.map(({ observer }) => (observer ? `node ${nodeName(observer)}` : "the manager")).join(", ");
+      : sights.map(({ observer }) => (observer ? nodePhrase(observer) : "the manager")).join(", ");
   const list = table("Nodes that are not heard", missed, [
     { head: "Node", cell: ([{ id }]) => nodeLink(id) },
     { head: "State", cell: ([{ id }]) => nodeState(id) },

@@ -74,11 +74,20 @@ export function nodeName(id) {
   return /^\d+$/.test(name) || members.some((it) => it.name === name && it.id !== +id) ? `${id} (${name})` : name;
 }
 
+/** Puts the word "node" before a node's name or a list of names, unless each name begins with that word itself:
+ * "node db2", "nodes 1, 2", but "node-4".
+ * @param {string} noun @param {string[]} names @param {string} list */
+const withNoun = (noun, names, list) => (names.every((it) => /^node\P{L}/u.test(it)) ? list : `${noun} ${list}`);
+
+/** A node in a sentence: "node db2", "node 2" or "node-4".
+ * @param {number | string} id @param {string} [noun] */
+export const nodePhrase = (id, noun = "node") => withNoun(noun, [nodeName(id)], nodeName(id));
+
 /** A node in a button or a cell: "db2", or else "node 2".
  * @param {number} id */
 export function nodeMention(id) {
   const name = nodeName(id);
-  return known.health?.members.some((it) => it.id === id && it.name === name) ? name : `node ${name}`;
+  return known.health?.members.some((it) => it.id === id && it.name === name) ? name : nodePhrase(id);
 }
 
 /** A node as a word of a command line.
@@ -91,9 +100,11 @@ export const nodeWord = (id) => (/^\w[\w.-]*$/.test(nodeName(id)) ? nodeName(id)
 export const withNames = (text) =>
   text
     .replace(/\(not node (?=\d+, )/, "(not nodes ")
-    .replace(/"[^"]*"|\bnode \d+(?![.-]?\w| \()|\bnodes \d+(, \d+)*(?![.-]?\w| \(| to )/gi, (found) =>
-      found.startsWith('"') ? found : found.replace(/\d+/g, nodeName),
-    )
+    .replace(/"[^"]*"|\bnode \d+(?![.-]?\w| \()|\bnodes \d+(, \d+)*(?![.-]?\w| \(| to )/gi, (found) => {
+      if (found.startsWith('"')) return found;
+      const names = (found.match(/\d+/g) ?? []).map(nodeName);
+      return withNoun(found.split(" ")[0], names, names.join(", "));
+    })
     .replace(/\bcluster (replace \d+( \d+)?|(join|leave|weight) \d+)(?![.-]?\w)/g, (found) =>
       found.replace(/\d+/g, (id) => nodeWord(+id)),
     );
@@ -102,12 +113,13 @@ export const withNames = (text) =>
  * @param {(number | string)[]} ids */
 export function nodes(ids) {
   const names = ids.map(nodeName);
-  if (names.length < 2) return names.length ? `node ${names[0]}` : "no node";
-  return `nodes ${names.slice(0, -1).join(", ")} and ${names[names.length - 1]}`;
+  if (names.length < 2) return names.length ? nodePhrase(ids[0]) : "no node";
+  return withNoun("nodes", names, `${names.slice(0, -1).join(", ")} and ${names[names.length - 1]}`);
 }
 
-/** @param {string} text */
-export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+/** Gives a text a capital letter, unless it begins with a name such as "node-4".
+ * @param {string} text */
+export const capital = (text) => (/^node[\d_.-]/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1));
 
 /** @template T @param {T[]} rows @param {(row: T) => Maybe<number>} of */
 export const sum = (rows, of) => rows.reduce((total, row) => total + (of(row) ?? 0), 0);

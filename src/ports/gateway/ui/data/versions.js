@@ -1,6 +1,6 @@
 // Reads a key, and writes it without replacing a version that the user has not seen.
 
-import { nodeName } from "../core/format.js";
+import { nodePhrase } from "../core/format.js";
 import { ask, get, refusalOf } from "../core/api.js";
 import { clusterNow } from "../core/clock.js";
 import { keyRoute } from "../core/keys.js";
@@ -29,8 +29,8 @@ export async function writeIfUnchanged(place, { base, body, ttl }) {
   const [method, word] = body === undefined ? ["DELETE", "Deleted"] : ["PUT", "Stored"];
   try {
     const by = await ask(method, keyRoute("kv/", place, { ttl }), { body, headers });
-    const coordinator = nodeName(by.coordinator);
-    return `${word} by node ${coordinator}: ${by.answered} of ${by.replicas} copies confirmed, ${by.needed} needed.`;
+    const coordinator = nodePhrase(by.coordinator);
+    return `${word} by ${coordinator}: ${by.answered} of ${by.replicas} copies confirmed, ${by.needed} needed.`;
   } catch (error) {
     if (refusalOf(error).status === 412) return "";
     throw error;

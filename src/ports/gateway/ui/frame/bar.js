@@ -1,7 +1,7 @@
 // What every view shows: the verdict in the bar, the title and the icon; the load; the server and the user.
 
 import { logOut, offerLogin } from "../core/api.js";
-import { capital, nodeName, rate, sum } from "../core/format.js";
+import { capital, nodePhrase, rate, sum } from "../core/format.js";
 import { login } from "../core/login.js";
 import { contact, follow, known } from "../core/poll.js";
 import { latest } from "../core/series.js";
@@ -66,7 +66,7 @@ function drawServer() {
   if (!known.about) return;
   const { cluster, node, version, user, mode, exposed } = known.about;
   update(byId("name"), "Cluster ", el("code", { title: cluster }, cluster.slice(0, 8)));
-  update(byId("served"), `Served by ${node ? `node ${nodeName(node)}` : "the manager"}, version ${version}`);
+  update(byId("served"), `Served by ${node ? nodePhrase(node) : "the manager"}, version ${version}`);
   const name = user ? el("b", null, user) : el("span.anonymous", null, "anonymous");
   const wayIn = mode !== "open" && button("Log in", offerLogin, ".main");
   update(byId("user"), name, user ? login.ticket && button("Log out", logOut) : wayIn);

@@ -1,6 +1,6 @@
 // Says when the page's own server stops answering, and offers the same view at the other nodes.
 
-import { clock, nodeName, span } from "../core/format.js";
+import { clock, nodePhrase, span } from "../core/format.js";
 import { contact, follow, known } from "../core/poll.js";
 import { byId, el, fill } from "../parts/dom.js";
 import { memberOf, nodeLabel } from "../parts/health.js";
@@ -35,7 +35,7 @@ function offers() {
 
 function draw() {
   const [{ about }, { lostAt, heardAt }, box] = [known, contact, byId("contact")];
-  const server = about?.node ? `Node ${nodeName(about.node)}` : about ? "The manager" : "The server";
+  const server = about?.node ? nodePhrase(about.node, "Node") : about ? "The manager" : "The server";
   document.body.classList.toggle("stale", lostAt > 0);
   if (lostAt) {
     lostSince = lostAt;

@@ -1,6 +1,6 @@
 // The server's health check in signs and words. Every view shows the cluster's and a node's state through these.
 
-import { bytes, nodeName, seconds, UNKNOWN } from "../core/format.js";
+import { bytes, nodeName, nodePhrase, seconds, UNKNOWN } from "../core/format.js";
 import { known } from "../core/poll.js";
 import { hasRole } from "../core/rights.js";
 import { badge, code, empty, link, meter } from "./widgets.js";
@@ -19,7 +19,7 @@ export const memberOf = (id) => known.health?.members.find((member) => member.id
 
 /** A node as a heading or a cell: its name, or else "Node 2".
  * @param {number} id */
-export const nodeLabel = (id) => (nodeName(id) === memberOf(id)?.name ? nodeName(id) : `Node ${nodeName(id)}`);
+export const nodeLabel = (id) => (nodeName(id) === memberOf(id)?.name ? nodeName(id) : nodePhrase(id, "Node"));
 
 /** Compares two nodes' ids by the nodes' names.
  * @param {number} one @param {number} other */
