@@ -168,6 +168,9 @@ impl Checkup {
         match (self.state(), self.findings.as_slice()) {
             (_, []) => (self.all_is_well(), &[]),
             (State::Unavailable, [first, rest @ ..]) => (format!("{}.", first.text), rest),
+            (_, all) if all.iter().any(|it| it.kind == "sealed") => {
+                ("all keys can be read, but some writes are refused.".to_owned(), all)
+            }
             (_, [split, rest @ ..]) if self.sides.len() > 1 => {
                 (format!("all keys are served, but {}.", split.text), rest)
             }

@@ -61,7 +61,8 @@ fn verdict(survey: &Survey, checkup: &Checkup, states: &BTreeMap<NodeId, NodeSta
     let down = nodes_in(NodeState::Down);
     let are_down = state_clause(&down, NodeState::Down);
     let is_outage = !down.is_empty() && checkup.sides.len() == 1;
-    let is_served = checkup.state() != State::Unavailable;
+    let is_sealed = checkup.findings.iter().any(|it| it.kind == "sealed");
+    let is_served = checkup.state() != State::Unavailable && !is_sealed;
     let mut text = match (checkup.findings.first(), is_served, is_outage) {
         (None, ..) => {
             let up = count_of(states.len() as u64, "node is", "nodes are");

@@ -37,16 +37,27 @@ impl Impact {
             return without_shares("All keys are served.", 0);
         };
         let Diagnosis { findings, sides, best, up, .. } = diagnosis;
-        let lost = findings.iter().map(|finding| &finding.lost);
-        let refused = largest(lost.chain([&best.no_majority.shares, &best.unserved.shares]));
-        let refused_percent = worst_percent(table, [&refused, &best.unwritable.shares]);
+        let lost = || findings.iter().map(|finding| &finding.lost);
+        let refused = largest(lost().chain([&best.no_majority.shares, &best.unserved.shares]));
+        let sealed = sealed(table, diagnosis);
+        let on_best = refused_on(best);
+        let any_refusal = largest(lost().chain([&on_best]));
+        let refused_percent = worst_percent(table, [&any_refusal, &sealed]);
         let (short, left) = lacking(table, |node| up.contains(&node));
 
-        let mut clauses = vec![service(table, &refused, &best.unwritable.shares)];
+        let only_seals = any_refusal.is_empty() && !sealed.is_empty();
+        let mut clauses = vec![if only_seals {
+            "all keys can be read".to_owned()
+        } else {
+            service(table, &refused, &best.unwritable.shares)
+        }];
         if sides.len() > 1 {
             clauses = on_each_side(table, &clauses.concat(), sides, best);
         }
-        if refused_percent == 0 {
+        if !sealed.is_empty() {
+            clauses.push(format!("writes are refused for {}", portion(table, &sealed)));
+        }
+        if any_refusal.is_empty() {
             clauses.extend(weakened(table, diagnosis, &short, &left));
         }
         if findings.iter().any(|it| ["manager", "manager_cut_off", "manager_disk"].contains(&it.kind)) {
@@ -55,6 +66,24 @@ impl Impact {
         let text = Vec::from_iter(clauses.iter().map(|clause| sentence(clause))).join(" ");
         Self { text, refused_percent, short_percent: worst_percent(table, [&short]) }
     }
+}
+
+/// The sectors in which a side refuses any ordinary request. No sector is in two of the three kinds, so they add up.
+fn refused_on(side: &Side) -> Shares {
+    let mut sum = Shares::new();
+    for (keyspace, sectors) in
+        [&side.no_majority, &side.unserved, &side.unwritable].into_iter().flat_map(|it| &it.shares)
+    {
+        *sum.entry(keyspace.clone()).or_default() += sectors;
+    }
+    sum
+}
+
+/// All sectors of the keyspaces that stay sealed against writes because no manager works.
+fn sealed(table: &Table, diagnosis: &Diagnosis) -> Shares {
+    let is_stuck = diagnosis.findings.iter().any(|finding| finding.kind == "sealed");
+    let keyspaces = table.sealed().filter(|_| is_stuck).filter_map(|id| table.keyspaces.get(&id));
+    keyspaces.map(|keyspace| (keyspace.name.clone(), table.sectors.len())).collect()
 }
 
 /// A clause on the keys that are refused, or on there being none.

@@ -127,6 +127,7 @@ fn source_of(at: usize, findings: &[Finding], topics: &[Topic], survey: &Survey)
             .or_else(absence)
             .or_else(|| of_kinds(&["learners", "damaged", "node"])),
         "no_writes" => of_kinds(&NO_PUTS).or(split).or_else(absence),
+        "sealed" => of_kinds(&["manager", "manager_disk"]),
         // These wait for certain nodes. They are consequences only if each of those nodes has a known trouble.
         "hints" | "hints_dropped" | "refilling" | "unreaped" | "copies_stuck" => {
             let trouble_of = |&node: &NodeId| {

@@ -5,6 +5,7 @@ use crate::checkup::{Checkup, Detail};
 use crate::diagnosis::tests::{DOWN, UP, status, survey, table, tell};
 use crate::outlook::json_outlook;
 use crate::survey::Survey;
+use gtstore_protocol::ring::KeyspaceState;
 use gtstore_protocol::types::{Health, KeyspaceId, NodeId, Room, SectorId};
 use gtstore_protocol::wire::client::HintStatus;
 use gtstore_protocol::wire::{Backlog, Condition, SelfReport};
@@ -167,6 +168,35 @@ fn full_disks_are_one_cause_whether_or_not_puts_fail() {
     let expected = "; node 3 has a similar problem.\n\
                     Puts are refused for 40% of the keys in keyspace locks, but reads go on.\n";
     assert!(report(&survey).contains(expected), "{}", report(&survey));
+}
+
+#[test]
+fn keys_that_refuse_only_puts_add_to_those_that_refuse_everything() {
+    // Two sectors have no majority. In a third, one of the two owners that are up has no room.
+    let mut survey = five(&[3, 4]);
+    fill_disk(&mut survey, 2);
+    assert_eq!(Checkup::of(&survey).json()["refused_percent"], 60);
+}
+
+#[test]
+fn a_keyspace_that_stays_sealed_for_lack_of_a_manager_refuses_writes() {
+    let mut survey = five(&[]);
+    let state = KeyspaceState { is_sealed: true, ..KeyspaceState::default() };
+    survey.table.as_mut().unwrap().states.insert(KeyspaceId::FIRST_STRONG, state);
+    survey.manager = Some(Err("refused".to_owned()));
+    assert_eq!(grouped(&survey), ["manager: sealed"]);
+    let json = Checkup::of(&survey).json();
+    assert_eq!(
+        json["impact"],
+        "All keys can be read. Writes are refused for 100% of the keys in keyspace locks. Nodes, keyspaces and users \
+         cannot be changed."
+    );
+    assert_eq!(json["summary"], "all keys can be read, but some writes are refused.");
+    assert_eq!(json["refused_percent"], 100);
+    assert_eq!(
+        json_outlook(&survey)["verdict"],
+        "Keyspace locks refuses writes until a manager decides on it."
+    );
 }
 
 #[test]
