@@ -3,14 +3,15 @@
 # hardly depends on other work on the machine. Needs valgrind and python3.
 #
 #   bench/instructions.sh [--ops 60000] [--keys 3000] [--pipeline 16] [--nodes 3] [--strong | --redis]
-#                         [--txn-keys N] [--tests set,get,lone-set,lone-get,zadd,job] [--profiles DIR]
+#                         [--txn-keys N] [--tests set,get,lone-set,lone-get,incr,mset,zadd,job] [--profiles DIR]
 #
 # The keyspace has `os` durability, a copy on each node, and values of 100 bytes. With --strong, --txn-keys makes each
 # put and get a transaction of that many keys.
 #
-# --redis counts the --tests at the database's leader instead, and needs redis-benchmark. ZADD changes one sorted set of
-# up to 5,000 members, and a job is LPUSH, LMOVE and LPOP of 200 bytes. Those two have 48 connections, and get a fifth
-# of the operations. A lone command has one connection without a pipeline, and gets a thirtieth.
+# --redis counts the --tests at the database's leader instead, and needs redis-benchmark. MSET sets 10 keys, ZADD changes
+# one sorted set of up to 5,000 members, and a job is LPUSH, LMOVE and LPOP of 200 bytes. Those three have 48
+# connections, and get a fifth of the operations. A lone command has one connection without a pipeline, and gets a
+# thirtieth.
 #
 # --profiles keeps the files for callgrind_annotate, which wants the programs of `cargo build --profile profiling` in
 # GTSTORE_BIN.
@@ -19,11 +20,11 @@ cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-ops=60000 keys=3000 pipeline=16 nodes=3 kind=() is_redis=false tests=set,get,lone-set,lone-get,zadd,job profiles=$dir
-txn_keys=''
+ops=60000 keys=3000 pipeline=16 nodes=3 kind=() is_redis=false txn_keys='' profiles=$dir
+tests=set,get,lone-set,lone-get,incr,mset,zadd,job
 parse_options --ops --keys --pipeline --nodes --txn-keys --strong:'kind=(--strong)' --redis:is_redis=true \
   --tests=names --profiles='a directory' -- "$@"
-[[ -d $profiles && $tests, =~ ^(((lone-)?(set|get)|zadd|job),)+$ ]] || usage
+[[ -d $profiles && $tests, =~ ^(((lone-)?(set|get)|incr|mset|zadd|job),)+$ ]] || usage
 
 start_manager manager --http off --sectors 64 --rep "$nodes"
 servers_with=(valgrind -q --tool=callgrind "--callgrind-out-file=$dir/counts-%p")
@@ -42,6 +43,7 @@ redis_load() {
     >"$dir/load" 2>&1 || { tail "$dir/load" >&2; return 1; }
 }
 
+mset_load() { redis_load mset "$1" -c 48; }
 zadd_load() { redis_load zadd "$1" -r 5000 -c 48; }
 job_load() { python3 bench/pipelines.py "$leader" job "$1" --pipeline "$pipeline" >/dev/null; }
 
@@ -77,14 +79,18 @@ if $is_redis; then
         redis_load "$command" 50 -c 1 -P 1
         ops=$alone count "lone-${command^^}" redis_load "$command" "$alone" -c 1 -P 1
         ;;
-      zadd)
-        zadd_load "$fifth" 2>/dev/null || true
-        ops=$fifth count ZADD zadd_load "$fifth"
+      incr)
+        redis_load incr $((4 * keys)) 2>/dev/null || true
+        count INCR redis_load incr "$ops"
+        ;;
+      mset | zadd)
+        "${test}_load" "$fifth" 2>/dev/null || true
+        ops=$fifth count "${test^^}" "${test}_load" "$fifth"
         ;;
       job)
         job_load "$keys" 2>/dev/null || true
         # A warm-up that was refused halfway has left a backlog.
-        await redis-cli -e -p "$leader" del '{jobs}:queue' '{jobs}:running'
+        await redis-cli -e -p "$leader" del queue working
         ops=$fifth count job job_load "$fifth"
         ;;
     esac
