@@ -119,7 +119,7 @@ const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX + VALUE_BYTES_MAX < PEER_BODY_
 /// so further replies get registers of their own.
 pub const REDIS_RECEIPT_BYTES_MAX: usize = 16 << 10;
 /// If fewer bytes than this are left for the replies that a batch keeps for a retry, a connection's next write is left
-/// to the next batch. So short replies never need a separate register.
+/// to the next batch. That is needed only in a cluster whose level has no reply registers.
 pub(crate) const REDIS_RECEIPT_BYTES: usize = REDIS_RECEIPT_BYTES_MAX / 4;
 /// Most pipelines (runs of one connection's commands) in one batch. Each takes a row in the result that is kept for a
 /// retry.

@@ -119,14 +119,13 @@ impl Collector {
         self.next
     }
 
-    /// Whether the reply to a write can be kept for a retry, together with the replies to the reads before it. Once the
-    /// replies need a separate register anyway, there is always room.
+    /// Whether the reply to a write can be kept for a retry, together with the replies to the reads before it. A
+    /// separate register always has room, and costs less than sending the rest of the batch again.
     #[inline]
     pub(super) fn can_keep_write(&self) -> bool {
         let read_bytes = self.next - self.unkept;
         let kept_bytes = self.kept.replies.len();
-        (kept_bytes + read_bytes + REDIS_RECEIPT_BYTES <= self.kept_bytes_max
-            || kept_bytes > REDIS_RECEIPT_BYTES_MAX)
+        (self.has_reply_register || kept_bytes + read_bytes + REDIS_RECEIPT_BYTES <= self.kept_bytes_max)
             && (read_bytes == 0 || self.next - self.all.start <= self.share_bytes)
     }
 

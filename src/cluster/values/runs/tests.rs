@@ -179,6 +179,16 @@ fn a_receipt_has_each_run_up_to_its_last_write() {
 }
 
 #[test]
+fn a_batch_with_a_reply_register_runs_all_its_writes() {
+    let mut batch = Batch::decode(&encoded(&vec![commands(&["INCRBY a 1000000000000"; 4]); 1024])).unwrap();
+    batch.has_reply_register = true;
+    let ran = batch.run(vec![Some(Held { stored: None, version: 1 })], SETTING, None);
+    assert!(ran.replies.kept.len() > REDIS_RECEIPT_BYTES_MAX);
+    assert_eq!(replies(&ran.replies.kept), replies(&ran.replies.all));
+    assert!(replies(&ran.replies.all).iter().all(|run| run.0.len() == 4));
+}
+
+#[test]
 fn a_batch_stops_writing_before_its_receipt_is_full() {
     let (ran, _) = run(&vec![commands(&["INCRBY a 1000000000000"; 4]); 1024]);
     assert!(ran.replies.kept.len() <= REDIS_RECEIPT_BYTES_MAX);
