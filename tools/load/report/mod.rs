@@ -108,7 +108,7 @@ pub fn text(outcome: &Outcome) -> String {
         parts.extend(errors(run).map(|grid| grid.text()));
     } else if !outcome.runs.is_empty() {
         parts.push(sweep(&outcome.runs).text());
-        parts.push("Times count from when each operation was to begin.\n".to_owned());
+        parts.push("Latency counts from when an operation was due.\n".to_owned());
         let busiest = outcome.runs.iter().map(|run| run.own_cost().1).fold(0.0, f64::max);
         parts.extend(too_busy(busiest));
     }
@@ -142,15 +142,15 @@ fn notes(stats: &Stats) -> Vec<String> {
     };
     note(stats.missing, "of the reads found nothing");
     note(stats.asked_again, "were asked again elsewhere, their connection being lost or silent");
-    note(stats.not_begun, "were due but not begun at the end: the rate was not held");
+    note(stats.not_begun, "operations were due, but had not started when the run ended");
     if stats.rate.is_some() {
-        let text = "Times count from when each operation was to begin; of service, from when it was sent.\n";
+        let text = "Latency counts from when an operation was due, and service time from when it was sent.\n";
         notes.push(text.to_owned());
     }
     let (cpu_us, busy) = stats.own_cost();
     if cpu_us > 0.0 && stats.right() > 0 {
         notes.push(format!(
-            "This generator took {cpu_us:.1} us of CPU for each, and was busy for {:.0} % of the time\n",
+            "The generator took {cpu_us:.1} us of CPU time per operation, and was busy for {:.0} % of the time\n",
             busy * 100.0
         ));
     }

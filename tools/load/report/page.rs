@@ -48,7 +48,7 @@ pub fn page(outcome: &Outcome) -> String {
             add("<h2>Latency as the load grows</h2>");
             add(&lines(RATE, MS, &curve(runs)));
             add(&table(&sweep(runs)));
-            add("<p>Times count from when each operation was to begin.</p>");
+            add("<p>Latency counts from when an operation was due.</p>");
         }
     }
     if let Some(read_back) = &outcome.read_back {
