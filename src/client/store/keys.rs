@@ -43,7 +43,8 @@ impl Store {
     ///
     /// A key that exists during the whole listing is always listed; one that is written or deleted meanwhile may be. If
     /// too few owners could be asked to guarantee that, the last item is an error. If a key's copies do not show
-    /// whether it exists, the key is read, and is listed with 0 bytes if that read fails.
+    /// whether it exists, the key is read. If that read fails, the key is listed with the size of its newest copy,
+    /// which is 0 bytes if that copy has no value.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), gtstore::client::Error> {
