@@ -143,6 +143,8 @@ struct Running {
     bytes: usize,
     /// The same for its earlier steps. A task may keep those values until it ends, as a script does while it commits.
     earlier_bytes: usize,
+    /// Whether one of the step's requests is a write. The step's answers are then not refused for their size.
+    step_writes: bool,
     /// Whether one of the task's requests may have changed a key. It is then not refused for lack of memory.
     may_have_written: bool,
     /// The first refusal among the step's requests. No further ones are started after it.
@@ -326,6 +328,7 @@ impl Runner {
             answers: Vec::new(),
             bytes: 0,
             earlier_bytes: 0,
+            step_writes: false,
             may_have_written: false,
             failure: None,
             is_abandoned: false,
@@ -414,7 +417,8 @@ impl Runner {
             return self.ready.push_back(id);
         }
         running.answers.resize_with(asks.len(), || None);
-        running.may_have_written |= asks.iter().any(Ask::writes);
+        running.step_writes = asks.iter().any(Ask::writes);
+        running.may_have_written |= running.step_writes;
         running.unsent = asks.into_iter().enumerate();
         self.send_more(id, window);
     }
@@ -440,9 +444,11 @@ impl Runner {
         running.may_have_written |= matches!(answer, Ok(Answer::Run(Some(_))));
         match answer {
             _ if running.failure.is_some() => {}
-            // Never refuse this answer for its size: the leader has already applied the commands, and has capped their
-            // replies.
-            Ok(answer @ Answer::Run(_)) => running.answers[place] = Some(answer),
+            // Never refuse such an answer for its size: the leader has already applied the commands, and has capped
+            // their replies.
+            Ok(answer) if running.step_writes || matches!(answer, Answer::Run(_)) => {
+                running.answers[place] = Some(answer);
+            }
             Ok(_) if running.bytes > self.budget.per_request(REDIS_REPLY_BYTES_MAX) => {
                 running.failure = Some(Rejection::TransactionTooLarge);
             }

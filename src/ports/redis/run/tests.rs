@@ -315,6 +315,17 @@ fn of_a_crowd_that_would_commit_with_large_values_in_hand_some_are_refused() {
 }
 
 #[test]
+fn a_value_that_a_write_has_removed_is_delivered_however_small_the_memory_budget_is() {
+    let (mut stage, value) = (Stage::within(Budget { bytes: 64 << 20 }), "v".repeat(5_000_000));
+    stage.submit(0, commands(&[&format!("SET large {value}")]));
+    stage.finish(1);
+    stage.submit(0, Job::Call(Database::default(), call("GETDEL large")));
+    stage.finish(2);
+    let Some(Outcome::Reply(reply)) = stage.outcomes.pop() else { panic!() };
+    assert!(reply == Reply::Bulk(value.into()), "{:.200}", format!("{reply:?}"));
+}
+
+#[test]
 fn entries_are_the_last_reply_if_the_outcome_for_a_later_stream_is_unknown() {
     for (reason, is_last) in [(Rejection::Unconfirmed, true), (Rejection::BadCommand, false)] {
         let mut stage = Stage::new();
