@@ -5,7 +5,7 @@ use ahash::AHashMap;
 use gtstore_net::sockets::Net;
 use gtstore_node::io::{Input, Lane};
 use gtstore_node::limits::FRAME_BYTES_PER_MS;
-use gtstore_protocol::limits::{LARGE_IN_FLIGHT_BYTES_MAX, LINK_BYTES_MAX, LONG_STEP_MS};
+use gtstore_protocol::limits::{LINK_BYTES_MAX, LONG_STEP_MS};
 use gtstore_protocol::memory::{Budget, Pressure};
 use gtstore_protocol::types::{ConnId, Instant, NodeId, RequestId};
 use gtstore_protocol::wire::Message;
@@ -29,8 +29,8 @@ pub(super) struct Links {
     conns: AHashMap<ConnId, Line>,
     /// Queued bytes above which a link is closed.
     queued_max: usize,
-    /// The links that have lately queued an exceptionally large frame, each with the frame's size in bytes and a
-    /// deadline. Until that deadline, the link's queue may exceed `queued_max` by that size without being closed.
+    /// The links that have lately queued a frame of over a quarter of `queued_max`, each with the frame's size in
+    /// bytes and a deadline. Until then, the link's queue may exceed `queued_max` by that size and stay open.
     long_frames: BTreeMap<Line, (usize, Instant)>,
 }
 
@@ -175,19 +175,26 @@ impl Links {
         } else {
             net.send(conn, request, message);
         }
-        let (queued, queued_max) = (net.queued(conn), self.queued_max);
-        let added = queued.saturating_sub(before);
-        if added > LARGE_IN_FLIGHT_BYTES_MAX && before <= queued_max {
+        if self.may_queue(line, before, net.queued(conn), now) {
+            return None;
+        }
+        net.close(conn);
+        let queued_max = self.queued_max;
+        self.lost(conn, now, &format_args!("over {queued_max} bytes wait to be sent to it"))
+    }
+
+    /// Whether a line stays open after a message has taken its queue from `before` to `queued` bytes. One large frame
+    /// is allowed beside the cap for a while, or a frame that is larger than the cap could never be sent.
+    #[inline]
+    fn may_queue(&mut self, line: Line, before: usize, queued: usize, now: Instant) -> bool {
+        let (added, queued_max) = (queued.saturating_sub(before), self.queued_max);
+        if added > queued_max / 4 && before <= queued_max {
             self.long_frames.retain(|_, (_, until)| now < *until);
             let until = now.after_ms(LONG_STEP_MS + (added / FRAME_BYTES_PER_MS) as u64);
             self.long_frames.insert(line, (added, until));
         }
         let is_allowed = |&(bytes, until): &(usize, Instant)| now < until && queued <= queued_max + bytes;
-        if queued <= queued_max || self.long_frames.get(&line).is_some_and(is_allowed) {
-            return None;
-        }
-        net.close(conn);
-        self.lost(conn, now, &format_args!("over {queued_max} bytes wait to be sent to it"))
+        queued <= queued_max || self.long_frames.get(&line).is_some_and(is_allowed)
     }
 }
 
@@ -228,5 +235,20 @@ fn check(line: Line, us: Identity, welcome: &Welcome) -> Result<(), String> {
             Err(format!("it is of cluster {}, not {}", welcome.cluster_id, us.cluster_id))
         }
         Line::Link(..) | Line::Manager => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_is_short_of_memory_sends_one_frame_that_is_larger_than_its_cap() {
+        let (now, line, frame_bytes) = (Instant(0), Line::Link(NodeId(2), Lane::Foreground), 5 << 20);
+        let mut links = Links::new(vec!["127.0.0.1:7400".to_owned()], now);
+        links.limit_queues(Budget { bytes: 64 << 20 }, Pressure::Scarce);
+        assert!(links.queued_max < frame_bytes);
+        assert!(links.may_queue(line, 0, frame_bytes, now));
+        assert!(!links.may_queue(line, frame_bytes, 2 * frame_bytes, now));
     }
 }
