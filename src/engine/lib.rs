@@ -96,6 +96,7 @@ use registers::Committable;
 use settings::Settings;
 use upkeep::compaction::Compaction;
 use upkeep::emptied::Emptied;
+use upkeep::headroom::Headroom;
 use upkeep::past::Past;
 use upkeep::purge::Purge;
 use upkeep::reclaim::Reclaim;
@@ -117,6 +118,7 @@ pub struct Engine {
     past: Past,
     emptied: Emptied,
     compaction: Compaction,
+    headroom: Headroom,
     reclaim: Reclaim,
     purge: Purge,
     scrub: Scrub,

@@ -19,6 +19,7 @@ use crate::settings::Settings;
 use crate::shard_map::ShardMap;
 use crate::upkeep::compaction::Compaction;
 use crate::upkeep::emptied::Emptied;
+use crate::upkeep::headroom::Headroom;
 use crate::upkeep::past::Past;
 use crate::upkeep::purge::Purge;
 use crate::upkeep::reclaim::Reclaim;
@@ -60,6 +61,7 @@ impl Engine {
             past: Past::new(settings.reap_after_ms),
             emptied: Emptied::default(),
             compaction: Compaction::default(),
+            headroom: Headroom::default(),
             reclaim: Reclaim::default(),
             purge: Purge::default(),
             scrub: Scrub::default(),

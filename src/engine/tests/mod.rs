@@ -1,6 +1,7 @@
 //! Tests of the engine on a simulated disk, with injected bit flips.
 
 mod gather;
+mod headroom;
 mod memory;
 mod model;
 mod prefixes;

@@ -13,7 +13,7 @@
 //!
 //! Client writes wait for the same syncs, so each stretch is followed by a pause proportional to its sync time. The
 //! pause ends early if clients write more or the disk is nearly full. On a nearly full disk the size limit also
-//! drops to just above the live bytes.
+//! drops to just above the live bytes, and writes [wait for compaction](super::headroom).
 //!
 //! [`salvage`](super::salvage) handles damaged segments. No file changes while damage found by recovery is
 //! unhandled. Segments that may hold the last copy of a shard in
@@ -112,6 +112,12 @@ impl Compaction {
         self.has_free(live.saturating_mul(5) / 4)
     }
 
+    /// The free bytes on the disk, as last reported.
+    #[inline]
+    pub(super) fn free(&self) -> Option<u64> {
+        self.free
+    }
+
     /// The time of the last turn.
     pub(crate) fn now(&self) -> Instant {
         self.now
@@ -153,6 +159,20 @@ struct Move {
 impl Engine {
     /// Advances compaction once per turn: picks a segment, continues its scan, or removes it when all is rewritten.
     pub(crate) fn compact(&mut self, now: Now) {
+        let looks = self.compaction.phase == Phase::Idle && now.mono >= self.compaction.look_at;
+        self.advance_compaction(now);
+        // Writes do not wait for a purge, which may rewrite the whole log and free nothing.
+        let only_purges = || self.is_purging() && self.victim().is_none();
+        self.renew_allowance(looks && (self.compaction.phase == Phase::Idle || only_purges()));
+    }
+
+    /// The live bytes that the compaction under way has yet to move.
+    pub(super) fn bytes_to_rewrite(&self) -> u64 {
+        let Phase::Scanning { segment } = self.compaction.phase else { return 0 };
+        self.segments.get(segment).map_or(0, |found| found.live.saturating_sub(self.compaction.moved_bytes))
+    }
+
+    fn advance_compaction(&mut self, now: Now) {
         self.compaction.now = now.mono;
         if self.is_pinned() && !self.settings.planted.is(Mutant::RemovePinned) {
             return self.rest_for_pins(now.mono);
@@ -205,8 +225,13 @@ impl Engine {
 
     /// Whether the disk is nearly full, so that compaction must start early.
     fn is_tight(&self) -> bool {
-        let room = self.settings.reserve_bytes.max(self.settings.segment_bytes);
-        !self.compaction.has_free(room.saturating_mul(2))
+        !self.compaction.has_free(self.tight_bytes())
+    }
+
+    /// The free bytes below which the disk counts as nearly full.
+    #[inline]
+    pub(super) fn tight_bytes(&self) -> u64 {
+        self.settings.reserve_bytes.max(self.settings.segment_bytes).saturating_mul(2)
     }
 
     /// The segment to compact next, if there is too much garbage or too many records that mark keys as removed.
@@ -214,7 +239,10 @@ impl Engine {
         let hour = self.empties_before().0 / MS_PER_HOUR;
         let durable = self.log.watermark();
         let may = if self.is_tight() {
-            SizeLimit { percent: SPACE_PERCENT_TIGHT, spare_bytes: 0 }
+            // The reserve of a large disk is smaller than the garbage that even the tight limit allows.
+            let percent =
+                if self.compaction.has_free(self.floor_bytes()) { SPACE_PERCENT_TIGHT } else { 100 };
+            SizeLimit { percent, spare_bytes: 0 }
         } else {
             let usual = SizeLimit { percent: SPACE_PERCENT_MAX, spare_bytes: self.settings.garbage_bytes };
             self.reclaim.limit().unwrap_or(usual)
@@ -314,7 +342,7 @@ impl Engine {
         }
         let (segment, end) =
             (stretch.segment, self.segments.get(stretch.segment).map_or(0, |found| found.end));
-        let mut group = Vec::with_capacity(PREFETCHED_KEYS);
+        let (mut group, log_end) = (Vec::with_capacity(PREFETCHED_KEYS), self.log.end());
         let outcome = result.and_then(|bytes| {
             records_in(stretch, end, &bytes, |position, record| {
                 // Skip records in blocks without live data, because an index lookup costs several cache misses.
@@ -331,6 +359,7 @@ impl Engine {
             })
         });
         self.rewrite_group(&mut group);
+        self.headroom.allowed_from += self.log.end() - log_end;
         match outcome.map(|next| self.segments.next_live(segment, next)) {
             Ok(None) => {
                 let ticket = self.log.last_record();
@@ -467,7 +496,10 @@ impl Engine {
     /// Records the free disk space.
     pub(crate) fn note_space(&mut self, event: DiskEvent) {
         match event {
-            DiskEvent::Free(bytes) => self.compaction.free = Some(bytes),
+            DiskEvent::Free(bytes) => {
+                (self.compaction.free, self.headroom.measured_at) =
+                    (Some(bytes), self.log.written_position());
+            }
             DiskEvent::Full | DiskEvent::Room => self.compaction.is_full = event == DiskEvent::Full,
             DiskEvent::Written(_) | DiskEvent::Synced(_) | DiskEvent::Size(_) => {}
         }

@@ -40,6 +40,8 @@ pub(super) struct Worker<D: Disk> {
     free: u64,
     /// The space last reported to the event loop.
     told: Option<Reading>,
+    /// Total bytes written at that report.
+    told_bytes: u64,
     /// Whether the last write found the disk full.
     is_full: bool,
 }
@@ -62,6 +64,7 @@ impl<D: Disk> Worker<D> {
             written_bytes: 0,
             free: u64::MAX,
             told: None,
+            told_bytes: 0,
             is_full: false,
         }
     }
@@ -157,7 +160,8 @@ impl<D: Disk> Worker<D> {
         Ok(planned)
     }
 
-    /// Checks free space, and reports it if it has changed by more than 1 %.
+    /// Checks free space, and reports it if it has changed by more than 1 %. It is also reported after as many bytes
+    /// have been written, because the engine takes those for used until the next report.
     fn look_at_space(&mut self) {
         self.looked_at = Some(Instant::now());
         self.looked_bytes = self.written_bytes;
@@ -179,8 +183,10 @@ impl<D: Disk> Worker<D> {
         if is_resized {
             let _ = self.news.send(Ok(DiskEvent::Size(reading.size)));
         }
-        if is_resized || self.told.is_some_and(|told| reading.free.abs_diff(told.free) > told.free / 100) {
-            self.told = Some(reading);
+        let change =
+            |told: Reading| reading.free.abs_diff(told.free).max(self.written_bytes - self.told_bytes);
+        if is_resized || self.told.is_some_and(|told| change(told) > told.free / 100) {
+            (self.told, self.told_bytes) = (Some(reading), self.written_bytes);
             let _ = self.news.send(Ok(DiskEvent::Free(reading.free)));
             self.wake();
         }

@@ -10,6 +10,7 @@ mod faults;
 mod fields;
 pub mod files;
 mod flush;
+mod full_disk;
 mod large;
 mod memory;
 mod moving;

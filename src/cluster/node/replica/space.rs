@@ -8,7 +8,7 @@
 //!                                     Full, whatever is free: nothing can be written
 //! ```
 //! The reserve is for deletes, without which a full disk could never be emptied, and for compaction, which rewrites a
-//! segment's live records before it removes the segment.
+//! segment's live records before it removes the segment. Strong writes wait for compaction when it needs that space.
 //!
 //! Memory has the same three stages, which `memory.rs` decides: see [`Pressure`].
 
@@ -23,12 +23,14 @@ use gtstore_protocol::types::{Dot, Room, WallMs};
 use gtstore_protocol::version::{Content, Object, ObjectRef};
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::manager::Capacity;
-use gtstore_protocol::wire::peer::{Entry, Frame, Refusal};
+use gtstore_protocol::wire::peer::{Entry, Frame, Motion, Refusal};
 use gtstore_values::pages::PageName;
 use gtstore_values::register::is_reserved;
 
 /// Estimated bytes of one record in an index file, with a short key.
 const INDEX_RECORD_BYTES: u64 = 48;
+/// A Paxos proposal that logs up to this many bytes may use the last free space. It may be the delete that frees more.
+const SMALL_WRITE_BYTES: usize = 64 << 10;
 
 /// A node's disk in bytes, for monitoring.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -206,6 +208,21 @@ impl Replica {
             return Err(Refusal::Overloaded);
         }
         if self.space.is_full || adds_value && self.space.is_last { Err(Refusal::Full) } else { Ok(()) }
+    }
+
+    /// Refuses a Paxos proposal that would fill the disk. A write that finds the disk full holds up all writes behind
+    /// it, those of compaction too.
+    #[inline]
+    pub(super) fn check_space_for_frame(&self, motion: &Motion) -> Result<(), Refusal> {
+        let bytes = match motion {
+            Motion::Accept(frame) => frame.bytes().len(),
+            // A held frame may be logged again when it is merged.
+            Motion::Hold(frame) | Motion::Adopt(frame) => 2 * frame.bytes().len(),
+            _ => 0,
+        };
+        let lacks = |free: u64| bytes as u64 + self.space.figures.reserve / 16 > free;
+        let is_too_large = bytes > SMALL_WRITE_BYTES && self.engine.unclaimed_bytes().is_some_and(lacks);
+        if is_too_large { Err(Refusal::Full) } else { Ok(()) }
     }
 
     /// Whether a Paxos proposal would add to the node's memory use for long. A change of an existing key does not,

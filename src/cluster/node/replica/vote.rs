@@ -126,7 +126,14 @@ impl Voter {
 impl Replica {
     /// Votes on a leader's proposals, which are of one keyspace, and replies once the votes are durable.
     pub fn vote_all(&mut self, to: Requester, proposals: &[Proposal], base: &mut Base) {
-        let votings: Vec<_> = proposals.iter().map(|proposal| self.vote(proposal, base)).collect();
+        let vote = |proposal: &Proposal| match proposal.motion {
+            // A leader makes its writes wait for its own compaction, and does not know how far this node's is.
+            Motion::Accept(_) | Motion::Hold(_) if self.engine.is_overdrawn() => {
+                Vote::Refused(Refusal::Overloaded).into()
+            }
+            _ => self.vote(proposal, base),
+        };
+        let votings: Vec<Voting> = proposals.iter().map(vote).collect();
         // `Vote::Refused` does not wait for the disk, or such replies would pile up behind a disk that hangs.
         // `Vote::Promised`, which says that this term or a later one is already promised, does wait. It is also the
         // reply to a repeated `Elect`, and must not overtake the agreement to the first one, which waits for the disk.
@@ -158,16 +165,17 @@ impl Replica {
                 return AGREED.into();
             }
             Motion::Accept(frame) | Motion::Hold(frame) | Motion::Adopt(frame) | Motion::Learn(frame) => {
-                let adds_value = matches!(motion, Motion::Accept(_) | Motion::Hold(_))
-                    && frame.entries().filter_map(|entry| entry.envelope).any(|it| !it.is_tombstone());
+                let is_new = matches!(motion, Motion::Accept(_) | Motion::Hold(_));
+                let adds_value =
+                    is_new && frame.entries().filter_map(|entry| entry.envelope).any(|it| !it.is_tombstone());
                 // Only new proposals are refused for lack of memory. Those that finish earlier terms' proposals are
                 // few, and a new leader serves nothing until they succeed.
-                let lacks_memory = self.pressure() == Pressure::Last
-                    && matches!(motion, Motion::Accept(_) | Motion::Hold(_))
-                    && self.takes_memory(frame, durability);
+                let lacks_memory =
+                    self.pressure() == Pressure::Last && is_new && self.takes_memory(frame, durability);
                 let is_meant = if frame.keyspace == keyspace { Ok(()) } else { Err(Refusal::Unreadable) };
                 let has_memory = if lacks_memory { Err(Refusal::Full) } else { Ok(()) };
-                is_meant.and(self.check_space_for_vote(adds_value, durability)).and(has_memory)
+                let fits = self.check_space_for_frame(motion);
+                is_meant.and(self.check_space_for_vote(adds_value, durability)).and(fits).and(has_memory)
             }
             // A merge is allowed even if the disk is behind: it writes only frames that this node has agreed to hold.
             Motion::Merge(_) if self.room() != Room::Full => Ok(()),

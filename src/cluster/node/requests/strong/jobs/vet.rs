@@ -34,7 +34,8 @@ impl Strong {
         }
         let Cautions { has_draining, has_large } = self.cautions;
         let is_plain = !has_draining && !has_large && !env.base.seals.is_any_standing;
-        if is_plain && env.table().is_none_or(|table| table.limits.is_empty()) {
+        let has_space = env.replica.engine.writable_bytes().is_none();
+        if is_plain && has_space && env.table().is_none_or(|table| table.limits.is_empty()) {
             return Some(*rules);
         }
         self.vet_closely(id, rules, env)
@@ -76,6 +77,9 @@ impl Strong {
             (self.cautions.has_large, waits) =
                 (bytes > VALUE_BYTES_MAX, waits || bytes > LARGE_IN_FLIGHT_BYTES_MAX);
         }
+        // On a nearly full disk, clients' writes wait for compaction.
+        let writable = env.replica.engine.writable_bytes().filter(|_| job.serves_client() && !job.is_read());
+        waits |= writable.is_some_and(|writable| flights.bytes(|_| true) as u64 >= writable);
         // Two kinds of write pass here although the keyspace is full: a Redis batch, whose commands are refused one by
         // one, and a retry, which may only need its stored result.
         let adds_value = |action: &Action| action.adds_value() && !matches!(action, Action::Redis { .. });
