@@ -8,7 +8,7 @@ use gtstore_protocol::limits::{
     REAPED_AT_ONCE, REPLICAS_MAX, STRONG_FRAME_BYTES_MAX,
 };
 use gtstore_protocol::memory::Pressure;
-use gtstore_values::limits::{RECEIPTS_MAX, REDIS_BATCH_REPLY_BYTES_MAX};
+use gtstore_values::limits::{RECEIPTS_MAX, REDIS_KEPT_REPLY_BYTES_MAX, REDIS_RUNS_BYTES};
 
 /// Most actors in a key's context after a put. An actor is one incarnation of a node; trimming keeps their number low.
 pub(crate) const HISTORY_ACTORS_MAX: usize = 512;
@@ -366,7 +366,8 @@ pub(crate) const FRAME_BYTES_FULL: usize = 2 << 20;
 /// locks.
 pub(crate) const JOB_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (8 << 20);
 const _: () = assert!(
-    FRAME_BYTES_FULL + JOB_BYTES_MAX + REDIS_BATCH_REPLY_BYTES_MAX + (2 << 20) <= STRONG_FRAME_BYTES_MAX
+    FRAME_BYTES_FULL + JOB_BYTES_MAX + REDIS_RUNS_BYTES + REDIS_KEPT_REPLY_BYTES_MAX + (2 << 20)
+        <= STRONG_FRAME_BYTES_MAX
 );
 /// A long step is a Redis command, MULTI or script that exceeds the normal size limits (`docs/design/redis.md`,
 /// "Long steps"). Its leader holds up to this many copies of its data in memory: in the script, the collection's pages,

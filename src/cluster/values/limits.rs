@@ -1,6 +1,8 @@
 //! The limits of registers, Redis commands and scripts, each with its reason.
 
-use gtstore_protocol::limits::{KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, PEER_BODY_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::limits::{
+    BESIDE_VALUE_BYTES, KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, PEER_BODY_BYTES_MAX, VALUE_BYTES_MAX,
+};
 
 /// The interval at which a leader stores the remaining time of a lock's lease, in milliseconds, provided that the key
 /// is accessed. After a failover, the next leader counts on from the stored time.
@@ -115,11 +117,13 @@ pub(crate) const REDIS_REPLY_DEPTH_MAX: u8 = 64;
 /// Most bytes of the encoded replies to one batch, unless one value may be longer. They must fit a message.
 pub const REDIS_BATCH_REPLY_BYTES_MAX: usize = 8 << 20;
 const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX + VALUE_BYTES_MAX < PEER_BODY_BYTES_MAX);
+/// Longest encoded reply that a batch keeps for a retry, in bytes. It has room for a string of the default maximum.
+pub const REDIS_KEPT_REPLY_BYTES_MAX: usize = REDIS_BATCH_REPLY_BYTES_MAX + BESIDE_VALUE_BYTES;
 /// Most bytes of replies that a key's register keeps for retries. They are written again with each change of the key,
 /// so further replies get registers of their own.
 pub const REDIS_RECEIPT_BYTES_MAX: usize = 16 << 10;
 /// If fewer bytes than this are left for the replies that a batch keeps for a retry, a connection's next write is left
-/// to the next batch. That is needed only in a cluster whose level has no reply registers.
+/// to the next batch, unless the replies may outgrow the receipt. Replies to reads never take these bytes.
 pub(crate) const REDIS_RECEIPT_BYTES: usize = REDIS_RECEIPT_BYTES_MAX / 4;
 /// Most pipelines (runs of one connection's commands) in one batch. Each takes a row in the result that is kept for a
 /// retry.

@@ -4,7 +4,7 @@ use crate::env::Env;
 use crate::limits::{CLAIMED_SEQ_MAX, CLAIMED_STAMP_MS_MAX, HISTORY_ACTORS_DELETED_MAX};
 use crate::routes::Route;
 use gtstore_engine::HashedKey;
-use gtstore_protocol::limits::{BESIDE_VALUE_BYTES, KEY_BYTES_MAX, REPLICAS_MAX};
+use gtstore_protocol::limits::{BESIDE_VALUE_BYTES, KEY_BYTES_MAX, LARGE_VALUE_BYTES_MAX, REPLICAS_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::quorum::{Quorum, Tally, select};
 use gtstore_protocol::ring::{Copies, KeyspaceSettings, Level, Profile, Slot, Table};
@@ -339,12 +339,21 @@ fn check_sizes(request: &RequestRef<'_>, table: &Table) -> Result<(), Rejection>
     };
     let fits = request.is_command()
         && if Command::is_redis(value) {
-            max = table.limits_named(request.keyspace).command_bytes_max();
+            max = redis_bytes_max(request, table);
             value.len() <= max + BESIDE_VALUE_BYTES
         } else {
             value.len() <= Command::bytes_max(value)
         };
     if fits { Ok(()) } else { Err(Rejection::ValueTooLarge { max: max as u32 }) }
+}
+
+/// The longest Redis command that a request may carry. A retry is not held to the keyspace's limit, which may have been
+/// lowered since its first attempt has passed it and has run.
+pub(super) fn redis_bytes_max(request: &RequestRef<'_>, table: &Table) -> usize {
+    match request.write.as_ref().is_some_and(|write| write.attempt > 0) {
+        true => LARGE_VALUE_BYTES_MAX,
+        false => table.limits_named(request.keyspace).command_bytes_max(),
+    }
 }
 
 /// Whether this cluster can have given out a context for the key with this mark.

@@ -260,8 +260,8 @@ impl Requests {
         env: &mut Env,
     ) {
         let is_of_redis = matches!(to, ReplyTo::Client { requester, .. } if requester.conn == local::CONN);
-        let limits = env.table().filter(|_| is_of_redis).map(|table| table.limits_named(request.keyspace));
-        let bytes_max = limits.map_or(VALUE_BYTES_MAX, |limits| limits.command_bytes_max());
+        let table = env.table().filter(|_| is_of_redis);
+        let bytes_max = table.map_or(VALUE_BYTES_MAX, |table| check::redis_bytes_max(request, table));
         let begun = deadline.and_then(|deadline| match request.transaction() {
             _ if self.is_full(env) || env.base.pending.owed_bytes() > env.base.pending_bytes_max => {
                 Err(Rejection::Overloaded)

@@ -177,8 +177,13 @@ impl<'a> State<'a> {
             let is_left_out = mentions.iter().any(|it| it.place >= self.keys_read);
             return Err(if is_left_out { Stop::Full } else { Stop::Barred });
         }
-        let may_write =
-            || self.changed_bytes + self.page_bytes() < REDIS_RUNS_BYTES && self.replies.can_keep_write();
+        // A late page voids this attempt, so it goes no further than the next one will.
+        let may_outgrow =
+            || self.batch.may_outgrow_receipt && !self.page_cache.is_some_and(PageCache::is_late);
+        let may_write = || {
+            self.changed_bytes + self.page_bytes() < REDIS_RUNS_BYTES
+                && self.replies.can_keep_write(may_outgrow)
+        };
         if self.replies.bytes() >= REDIS_RUNS_BYTES
             || self.steps >= REDIS_BATCH_STEPS
             || (step.writes && !may_write())

@@ -25,9 +25,11 @@ pub struct Batch {
     pub(super) run_ends: Vec<usize>,
     /// The texts of scripts, which the leader compiles before it runs the batch.
     pub(super) texts: Vec<Bytes>,
-    /// Whether the leader keeps replies of any length for a retry, in a separate register. Otherwise long replies are
-    /// lost.
+    /// Whether the leader keeps replies that do not fit the receipt in a separate register. Otherwise a retry does not
+    /// get them.
     pub has_reply_register: bool,
+    /// Whether writes go on once their replies have filled the receipt. Otherwise they are left to the next batch.
+    pub may_outgrow_receipt: bool,
     needs_time: bool,
     reaches: bool,
 }
@@ -114,6 +116,7 @@ impl Batch {
             run_ends: Vec::with_capacity(named.min(REDIS_BATCH_RUNS_MAX)),
             texts: Vec::new(),
             has_reply_register: false,
+            may_outgrow_receipt: false,
             needs_time: false,
             reaches: false,
         };

@@ -6,14 +6,14 @@
 //! row     | twice the number of a run's replies, plus 1 if it is barred | their bytes |
 //! ```
 //! A receipt has each run's replies up to its last write. After a retry, the reads that follow that write are sent
-//! again. Replies that are too long for the receipt go into a separate register. Those that only a long step can give
-//! are not kept.
+//! again. Replies that are too long for the receipt go into a separate register. A reply that only a long step can give
+//! is not kept.
 
 use super::decode::Batch;
 use crate::batch::replies::{LOST, encode, take_number};
 use crate::batch::{Replies, Setting};
 use crate::limits::{
-    REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_RUNS_MAX, REDIS_RECEIPT_BYTES, REDIS_RECEIPT_BYTES_MAX,
+    REDIS_BATCH_RUNS_MAX, REDIS_KEPT_REPLY_BYTES_MAX, REDIS_RECEIPT_BYTES, REDIS_RECEIPT_BYTES_MAX,
 };
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -63,8 +63,8 @@ pub(super) struct Collector {
     kept_bytes_max: usize,
     /// Whether replies beyond `kept_bytes_max` can be kept for a retry in a separate register.
     has_reply_register: bool,
-    /// Most bytes of one connection's read replies that are kept for a retry, so that room is left for the writes of
-    /// other connections.
+    /// Most bytes of one connection's replies up to a read that is kept for a retry. This keeps the replies to long
+    /// reads out of the log, and leaves room in the receipt for the writes of other connections.
     share_bytes: usize,
     planted: Planted,
 }
@@ -119,13 +119,13 @@ impl Collector {
         self.next
     }
 
-    /// Whether the reply to a write can be kept for a retry, together with the replies to the reads before it. A
-    /// separate register always has room, and costs less than sending the rest of the batch again.
+    /// Whether the reply to a write can be kept for a retry, together with the replies to the reads before it.
+    /// `may_outgrow_receipt` is asked only if the receipt is full.
     #[inline]
-    pub(super) fn can_keep_write(&self) -> bool {
+    pub(super) fn can_keep_write(&self, may_outgrow_receipt: impl FnOnce() -> bool) -> bool {
         let read_bytes = self.next - self.unkept;
         let kept_bytes = self.kept.replies.len();
-        (self.has_reply_register || kept_bytes + read_bytes + REDIS_RECEIPT_BYTES <= self.kept_bytes_max)
+        (kept_bytes + read_bytes + REDIS_RECEIPT_BYTES <= self.kept_bytes_max || may_outgrow_receipt())
             && (read_bytes == 0 || self.next - self.all.start <= self.share_bytes)
     }
 
@@ -136,9 +136,12 @@ impl Collector {
         if !is_write || (self.all.count > 1 && self.planted.is(Mutant::ShortReceipt)) {
             return;
         }
-        let bytes_max =
-            if self.has_reply_register { REDIS_BATCH_REPLY_BYTES_MAX } else { self.kept_bytes_max };
-        let fits = self.kept.replies.len() + end - self.unkept <= bytes_max;
+        let fits = match self.has_reply_register {
+            // Each reply counts by itself, so that no client loses its reply because of those of others. Their sum is
+            // bounded too, since no command begins once the batch has `REDIS_RUNS_BYTES` of replies.
+            true => end - start <= REDIS_KEPT_REPLY_BYTES_MAX,
+            false => self.kept.replies.len() + end - self.unkept <= self.kept_bytes_max,
+        };
         match &self.all.replies[self.unkept..if fits { end } else { start }] {
             &[byte] => self.kept.replies.push(byte),
             bytes => self.kept.replies.extend_from_slice(bytes),

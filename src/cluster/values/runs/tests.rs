@@ -181,11 +181,21 @@ fn a_receipt_has_each_run_up_to_its_last_write() {
 #[test]
 fn a_batch_with_a_reply_register_runs_all_its_writes() {
     let mut batch = Batch::decode(&encoded(&vec![commands(&["INCRBY a 1000000000000"; 4]); 1024])).unwrap();
-    batch.has_reply_register = true;
+    (batch.has_reply_register, batch.may_outgrow_receipt) = (true, true);
     let ran = batch.run(vec![Some(Held { stored: None, version: 1 })], SETTING, None);
     assert!(ran.replies.kept.len() > REDIS_RECEIPT_BYTES_MAX);
     assert_eq!(replies(&ran.replies.kept), replies(&ran.replies.all));
     assert!(replies(&ran.replies.all).iter().all(|run| run.0.len() == 4));
+}
+
+#[test]
+fn a_batch_that_may_not_outgrow_its_receipt_keeps_one_long_reply_and_stops_writing() {
+    let mut batch = Batch::decode(&encoded(&[commands(&["GETDEL big", "SET a 1"])])).unwrap();
+    batch.has_reply_register = true;
+    let big = Bytes::from(vec![b'x'; 20_000]);
+    let stored = Some(Stored { kind: Kind::String, bytes: big.clone(), expiry_ms: None });
+    let ran = batch.run(vec![Some(Held { stored, version: 1 }); 2], SETTING, None);
+    assert_eq!(replies(&ran.replies.kept), [(vec![Reply::Bulk(big)], false)]);
 }
 
 #[test]

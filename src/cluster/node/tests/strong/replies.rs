@@ -4,11 +4,14 @@
 use super::calls::SHARD;
 use super::*;
 use crate::Options;
+use crate::io::Input;
 use crate::tests::cluster::KEYSPACE;
 use crate::tests::options;
 use bytes::Bytes;
+use gtstore_engine::DiskEvent;
 use gtstore_protocol::limits::{KEY_BYTES_MAX, RECEIPT_MS};
-use gtstore_protocol::ring::Level;
+use gtstore_protocol::memory::Budget;
+use gtstore_protocol::ring::{Edit, KeyspaceLimits, Level};
 use gtstore_protocol::types::{Key, NodeId, SectorId, WallMs};
 use gtstore_protocol::wire::client::erasure::{Ask, Part, State};
 use gtstore_protocol::wire::client::{ClientReply, KeyResult, Write};
@@ -55,14 +58,26 @@ impl Cluster {
         self.command(Condition::Always, Head::default().run_all(&[call(line)], 1))
     }
 
-    /// A write with a batch of `runs` separate `LPOP jobs` commands, as if each came from its own connection.
-    fn pops(&mut self, runs: usize) -> Write {
-        let (mut draft, mut commands) = (Draft::default(), Commands::default());
-        commands.push(&call("LPOP jobs"));
-        let run =
-            commands.run(Terms { key_bytes_max: KEY_BYTES_MAX, knows_time: true }, |_| SectorId(0)).unwrap();
-        (0..runs).for_each(|_| draft.add(&commands, &run));
+    /// A write with a batch of these commands, as if each came from its own connection.
+    fn batch_of(&mut self, lines: &[&str]) -> Write {
+        let (mut draft, terms) = (Draft::default(), Terms { key_bytes_max: KEY_BYTES_MAX, knows_time: true });
+        for line in lines {
+            let mut commands = Commands::default();
+            commands.push(&call(line));
+            draft.add(&commands, &commands.run(terms, |_| SectorId(0)).unwrap());
+        }
         self.command(Condition::Always, draft.seal(0))
+    }
+
+    /// Node 1 stores a string of this length.
+    fn set_string(&mut self, key: &str, length: usize) {
+        let set = self.on_jobs(&format!("SET {key} {}", "s".repeat(length)));
+        self.replies(1, key.as_bytes(), &set);
+    }
+
+    fn lower_limit_on_values(&mut self) {
+        let limits = KeyspaceLimits { value_bytes_max: 1 << 20, ..KeyspaceLimits::DEFAULT };
+        self.change_table(|table| table.edit_keyspace(SHARD.0, &Edit::Limit(limits)).unwrap());
     }
 
     fn replies(&mut self, at: u32, key: &[u8], write: &Write) -> Bytes {
@@ -80,11 +95,11 @@ impl Cluster {
         self.replies(2, key, &Write { attempt: 1, ..write.clone() })
     }
 
-    /// The replies to a batch of pops when it is repeated.
-    fn repeat_pops(&mut self, runs: usize) -> String {
-        let pops = self.pops(runs);
-        self.replies(1, &lanes(), &pops);
-        let runs = decode_progress(self.repeat(&lanes(), &pops)).unwrap_or_default();
+    /// The replies to a batch when it is repeated.
+    fn repeat_batch(&mut self, lines: &[&str]) -> String {
+        let batch = self.batch_of(lines);
+        self.replies(1, &lanes(), &batch);
+        let runs = decode_progress(self.repeat(&lanes(), &batch)).unwrap_or_default();
         lengths(runs.into_iter().flat_map(|run| decode_replies(run.replies)))
     }
 
@@ -96,8 +111,52 @@ impl Cluster {
 #[test]
 fn a_repeated_batch_gets_all_its_replies() {
     shows(Mutant::ForgetLongReplies, ["10 49152 49152 20"], ["lost"], |planted| {
-        [Cluster::with_jobs(&[10, LONG, LONG, 20, 30], planted).repeat_pops(4)]
+        [Cluster::with_jobs(&[10, LONG, LONG, 20, 30], planted).repeat_batch(&["LPOP jobs"; 4])]
     });
+}
+
+#[test]
+fn the_replies_of_other_connections_do_not_count_toward_the_longest_reply_that_is_kept() {
+    let mut cluster = Cluster::of_three(Planted::NONE);
+    cluster.set_string("small", 800_000);
+    cluster.set_string("large", 8 << 20);
+    assert_eq!(cluster.repeat_batch(&["GETDEL small", "GETDEL large"]), "800000 8388608");
+}
+
+#[test]
+fn a_small_node_reads_kept_replies_that_are_longer_than_its_requests_may_read() {
+    let options = Options { budget: Budget { bytes: 64 << 20 }, ..options("") };
+    let mut cluster = Cluster::with(3, 3, Durability::Sync, options);
+    cluster.set_string("large", 5_000_000);
+    let take = cluster.batch_of(&["GETDEL large"]);
+    let first = cluster.replies(1, &lanes(), &take);
+    assert!(first.len() > 5_000_000);
+    cluster.lower_limit_on_values();
+    assert!(cluster.repeat(&lanes(), &take) == first);
+}
+
+#[test]
+fn a_retry_gets_its_replies_although_it_is_now_over_the_limit_on_values() {
+    let mut cluster = Cluster::with_jobs(&[7], Planted::NONE);
+    let push = format!("RPUSH jobs {}", "j".repeat(600_000));
+    let calls = [&push[..], &push, "LPOP jobs"].map(call);
+    let write = cluster.command(Condition::Always, Head::default().run_all(&calls, 1));
+    cluster.replies(1, b"jobs", &write);
+    cluster.lower_limit_on_values();
+    assert_eq!(decode_replies(cluster.repeat(b"jobs", &write)).last(), Some(Reply::bulk("jjjjjjj")));
+}
+
+#[test]
+fn without_room_for_its_writes_a_retry_gets_its_replies_and_runs_nothing() {
+    let mut cluster = Cluster::with_jobs(&[7], Planted::NONE);
+    let [ran, new] = [["SET a 1", "LPOP jobs"], ["SET b 1", "LPOP jobs"]].map(|it| cluster.batch_of(&it));
+    let first = cluster.replies(1, &lanes(), &ran);
+    cluster.tell(3, Input::Disk(DiskEvent::Free(999)));
+    cluster.pass(2000);
+    assert_eq!(cluster.repeat(&lanes(), &ran), first);
+    let id = cluster.begin_of(2, &lanes(), &Write { attempt: 1, ..new });
+    assert_eq!(cluster.answer(id), "unknown");
+    assert_eq!(cluster.node(2).engine().names(SHARD, None).filter(|name| name[..] == *b"b").count(), 0);
 }
 
 #[test]
@@ -105,7 +164,7 @@ fn below_level_11_a_repeated_batch_gets_the_replies_that_fit_its_receipt() {
     let mut cluster = Cluster::at_level(Level::TEN, Planted::NONE);
     let push = cluster.on_jobs(&format!("RPUSH jobs {} short", "j".repeat(LONG)));
     cluster.replies(1, b"jobs", &push);
-    assert_eq!((&cluster.repeat_pops(2)[..], cluster.reply_registers(2)), ("lost 5", 0));
+    assert_eq!((&cluster.repeat_batch(&["LPOP jobs"; 2])[..], cluster.reply_registers(2)), ("lost 5", 0));
 }
 
 #[test]
@@ -132,7 +191,7 @@ fn the_replies_of_other_clients_displace_none() {
 #[test]
 fn only_long_replies_get_a_register_which_is_not_listed_and_is_soon_reaped() {
     let mut cluster = Cluster::with_jobs(&[100, LONG, LONG, 100], Planted::NONE);
-    let mut pops = cluster.pops(1);
+    let mut pops = cluster.batch_of(&["LPOP jobs"]);
     let counts = [(); 3].map(|()| {
         pops.op.seq += 1;
         cluster.replies(1, &lanes(), &pops);
@@ -161,4 +220,17 @@ fn an_erasure_waits_for_a_reply_register() {
         let State::Searched { findings, .. } = cluster.erase(1, search) else { panic!() };
         [findings.records.to_string()]
     });
+}
+
+#[test]
+fn a_batch_of_pops_that_has_waited_for_a_page_is_cut_at_its_receipt() {
+    let mut cluster = Cluster::with_jobs(&[1000; 100], Planted::NONE);
+    let mut popped_at = |at: u32| {
+        let pops = cluster.batch_of(&["LPOP jobs"; 40]);
+        let runs = decode_progress(cluster.replies(at, &lanes(), &pops)).unwrap();
+        cluster.connect(&[2, 3]);
+        runs.iter().map(|run| run.count).sum::<usize>()
+    };
+    // The second leader must recover each page in its own term.
+    assert_eq!([popped_at(1), popped_at(2)], [40, 13]);
 }

@@ -140,6 +140,13 @@ impl<'a> Attempt<'a> {
         self.check().and(used.ok_or(Later::Pause))
     }
 
+    /// Gets the internal key that keeps the job's long replies. It is read even if it is larger than a request may read
+    /// on this node, because it has the only copy of what the job's commands have removed.
+    pub fn get_replies(&mut self, key: &Key, env: &mut Env) -> Result<Register, Later> {
+        self.room = usize::MAX;
+        Ok(self.get_own(key, env)?.register)
+    }
+
     /// Gets the registers of these keys. An entry is `None` if its key is in another group or a refused shard, stays
     /// locked or claimed, or is too large. All keys are tried before the job waits, so that their waits overlap.
     #[inline]

@@ -64,6 +64,8 @@ pub struct Call {
     /// Whether the batch of Redis commands has exceeded the usual limits on size or work. It then runs as a long step,
     /// which has higher limits and more time.
     pub is_long: bool,
+    /// Whether the batch of Redis commands has had to wait for a page, or for a key that a script uses.
+    pub is_cold: bool,
     /// Whether the call restores a page of a collection.
     pub is_for_page: bool,
     /// The answer to send if a majority accepts the proposal that the request is part of.
@@ -115,6 +117,7 @@ impl Call {
             bytes: request.key.len(),
             batch: None,
             is_long: false,
+            is_cold: false,
             is_for_page: false,
             outcome: None,
             started: env.now(),
@@ -153,16 +156,13 @@ impl Call {
             };
             call.batch = Some(Box::new(Batch::decode(batch).ok_or(Rejection::BadCommand)?));
         }
-        let adds_value = command.action.adds_value();
-        env.replica.check_space(!adds_value, checked.settings.durability)?;
-        if adds_value {
-            check_room(checked.place.shard(), env)?;
-        } else if env.replica.pressure() == Pressure::Last
-            && command.action == Action::Delete
-            && !env.replica.engine.has(checked.key(request.key))
+        if write.attempt > 0 && command.action.adds_value() && check_room(checked.place.shard(), env).is_err()
         {
-            // Even a delete of an absent key takes memory, because its result is stored for a retry.
-            return Err(Rejection::OutOfMemory);
+            // No owner may run the write now. An earlier attempt may have run, though, and its receipt may hold a
+            // popped element. Reading that takes no room.
+            call.checked.only_recalls = true;
+        } else {
+            check_room_for(&command.action, request.key, checked, env)?;
         }
         call.operation = Some(Operation { id: write.op, stamp: write.stamp, command, ttl_ms: write.ttl_ms });
         call.may_be_applied = write.attempt > 0 && !call.is_read();
@@ -408,6 +408,21 @@ pub fn read_local(
     to.note(env, || About::key("get", checked.place.keyspace, key).answered(&reply));
     to.send(reply, env);
     Ok(())
+}
+
+/// Checks that this node, and a majority of the key's owners, have the disk space and the memory for a write.
+#[inline]
+fn check_room_for(action: &Action, key: &[u8], checked: &Checked, env: &Env) -> Result<(), Rejection> {
+    let adds_value = action.adds_value();
+    env.replica.check_space(!adds_value, checked.settings.durability)?;
+    if adds_value {
+        return check_room(checked.place.shard(), env);
+    }
+    // Even a delete of an absent key takes memory, because its result is stored for a retry.
+    let is_refused = env.replica.pressure() == Pressure::Last
+        && *action == Action::Delete
+        && !env.replica.engine.has(checked.key(key));
+    if is_refused { Err(Rejection::OutOfMemory) } else { Ok(()) }
 }
 
 /// Refuses a new value unless a majority of the owners has disk space and memory. Once proposed, it could not be

@@ -5,6 +5,7 @@ use super::long::long_limits;
 use crate::env::Env;
 use crate::limits::PROPOSED_COPIES;
 use crate::requests::strong::jobs::attempt::{Asked, Attempt, Reached, Scope};
+use crate::requests::strong::jobs::call::check_room;
 use crate::requests::strong::jobs::job::{Job, JobParts, Later, Work};
 use crate::requests::strong::jobs::leader::{Leader, Needs, RunResult, wait_for_time};
 use gtstore_values::limits::REDIS_RUNS_BYTES;
@@ -21,6 +22,11 @@ impl Leader {
         if let Some(batch) = call.batch.as_mut().filter(|_| writes) {
             let keyspace = scope.keyspace();
             batch.has_reply_register = rules.has_reply_registers;
+            // A reply register costs less than sending the rest of the batch again. But pops find their pages one after
+            // the other, and the whole batch runs again after each wait for one. And a full disk needs small frames.
+            let has_room =
+                env.replica.engine.writable_bytes().is_none() && check_room(scope.home, env).is_ok();
+            batch.may_outgrow_receipt = rules.has_reply_registers && !call.is_cold && has_room;
             batch.line_up(|key, awaited, waiter| self.waiters.ahead_of(keyspace, awaited, key, waiter, env));
         }
         let long = call.is_long.then(|| long_limits(env)).flatten();
@@ -61,12 +67,14 @@ impl Leader {
         let held = keys.iter().map(|used| used.as_ref().map(|used| used.register.held())).collect();
         keys.resize_with(batch.keys().len(), || None);
         let setting = rules.setting(writes);
-        let mut ran = match batch.reaches() {
+        let ran = match batch.reaches() {
             true => attempt.with_any_key(&mut reached, env, |page_cache, outside| {
                 batch.run_with(held, setting, Some(page_cache), Some(outside))
-            })?,
-            false => attempt.with_pages(env, |page_cache| batch.run(held, setting, Some(page_cache)))?,
+            }),
+            false => attempt.with_pages(env, |page_cache| batch.run(held, setting, Some(page_cache))),
         };
+        call.is_cold |= ran.is_err();
+        let mut ran = ran?;
         keys.extend(reached.iter_mut().map(Reached::take).map(Some));
         for (at, stored) in ran.changes {
             if let Some(Some(used)) = keys.get_mut(at) {

@@ -26,7 +26,7 @@ impl Attempt<'_> {
             && replies.is_empty()
             && self.rules.has_reply_registers
         {
-            *replies = self.get_own(&reply_key(key, operation), env)?.register.replies_to(operation);
+            *replies = self.get_replies(&reply_key(key, operation), env)?.replies_to(operation);
         }
         Ok(())
     }
