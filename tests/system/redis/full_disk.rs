@@ -20,7 +20,7 @@ fn fill(client: &mut Client) -> usize {
         assert!(!reply.starts_with('-') || reply.starts_with("-OOM"), "{reply}");
         reply.starts_with("-OOM")
     };
-    (0..DISK_BYTES as usize / JOB_BYTES).find(is_refused).expect("no push is refused")
+    (0..DISK_BYTES as usize / JOB_BYTES).find(is_refused).unwrap()
 }
 
 /// Pops in deep pipelines until the queue is empty, and returns the numbers of the jobs.
