@@ -48,3 +48,35 @@ fn below_the_floor_the_allowance_is_renewed_once_compaction_has_seen_the_writes(
     bench.turn();
     assert!(!must_wait(&bench.engine) && !bench.engine.is_overdrawn());
 }
+
+/// Fills eight segments, of which a fifth is garbage, and uses up the allowance of a disk below the floor.
+fn bench_with_garbage() -> Bench {
+    let mut bench = bench_with_free(u64::MAX);
+    for seq in 1..=88 {
+        let key = if seq % 5 == 0 { "replaced".to_owned() } else { seq.to_string() };
+        bench.write(SHARD, &key, seq, value(VALUE_BYTES));
+    }
+    bench.engine.on_disk(DiskEvent::Free(RESERVE_BYTES / 2));
+    write_until(&mut bench, 100, must_wait);
+    bench
+}
+
+#[test]
+fn writes_go_on_after_each_segment_of_a_long_compaction() {
+    let mut bench = bench_with_garbage();
+    let turns = (0..100).find(|_| {
+        bench.turn();
+        !must_wait(&bench.engine)
+    });
+    assert!(turns.is_some_and(|turns| turns > 0), "{turns:?}");
+    let (log_bytes, live_bytes) = bench.engine.log_bytes();
+    assert!(log_bytes - live_bytes > 10 * VALUE_BYTES as u64, "{log_bytes} bytes, {live_bytes} live");
+}
+
+#[test]
+fn writes_do_not_wait_for_a_compaction_that_cannot_read() {
+    let mut bench = bench_with_garbage();
+    bench.failed = Some(0);
+    bench.turns(20);
+    assert!(bench.failed > Some(1) && !must_wait(&bench.engine));
+}

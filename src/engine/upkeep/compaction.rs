@@ -161,9 +161,10 @@ impl Engine {
     pub(crate) fn compact(&mut self, now: Now) {
         let looks = self.compaction.phase == Phase::Idle && now.mono >= self.compaction.look_at;
         self.advance_compaction(now);
-        // Writes do not wait for a purge, which may rewrite the whole log and free nothing.
-        let only_purges = || self.is_purging() && self.victim().is_none();
-        self.renew_allowance(looks && (self.compaction.phase == Phase::Idle || only_purges()));
+        // Writes wait only for the removal of garbage. A purge, or the removal of the records of forgotten keys, may
+        // rewrite the whole log and free nothing.
+        let is_idle = || self.compaction.phase == Phase::Idle || self.victim_for_garbage().is_none();
+        self.renew_allowance(looks && is_idle());
     }
 
     /// The live bytes that the compaction under way has yet to move.
@@ -201,6 +202,7 @@ impl Engine {
                 if durable && is_settled && !self.reads.touches(segment) {
                     self.compaction.phase = Phase::Idle;
                     self.remove_segments(segment);
+                    self.share_freed_bytes();
                     // Look for the next victim at once, so that throughput does not depend on the segment size.
                     self.compaction.look_at = now.mono;
                 }
@@ -236,6 +238,11 @@ impl Engine {
 
     /// The segment to compact next, if there is too much garbage or too many records that mark keys as removed.
     fn victim(&self) -> Option<u64> {
+        self.victim_for_garbage().or_else(|| self.victim_for_forgotten())
+    }
+
+    /// The segment that frees the most space, if the log is over its size limit.
+    fn victim_for_garbage(&self) -> Option<u64> {
         let hour = self.empties_before().0 / MS_PER_HOUR;
         let durable = self.log.watermark();
         let may = if self.is_tight() {
@@ -247,7 +254,7 @@ impl Engine {
             let usual = SizeLimit { percent: SPACE_PERCENT_MAX, spare_bytes: self.settings.garbage_bytes };
             self.reclaim.limit().unwrap_or(usual)
         };
-        self.segments.victim(durable, may, hour).or_else(|| self.victim_for_forgotten())
+        self.segments.victim(durable, may, hour)
     }
 
     /// The oldest segment, if there are too many records that mark keys as removed. They can be dropped only from
@@ -296,6 +303,7 @@ impl Engine {
             // No space to rewrite the live records. Segments without any are picked first anyway.
             return;
         }
+        self.headroom.garbage_bytes = (found.end - segment).saturating_sub(found.live);
         if found.live == 0 {
             self.compaction.phase = Phase::Scanned { segment, ticket: Ticket(0) };
             return;
@@ -373,7 +381,8 @@ impl Engine {
                 let ahead = Stretch { position: next, length: SCAN_BYTES, ..stretch };
                 self.compaction.ahead = Some(ahead);
             }
-            Err(ReadFault::Busy | ReadFault::Failed) => {
+            Err(fault @ (ReadFault::Busy | ReadFault::Failed)) => {
+                self.renew_allowance(fault == ReadFault::Failed);
                 let until = self.compaction.now.after_ms(RETRY_MS);
                 self.compaction.pause = Pause::Resting { until, end: u64::MAX };
                 self.compaction.ahead = Some(stretch);

@@ -9,7 +9,8 @@
 //!   '--compaction has removed enough-------------------------------------------------'  '--it has found nothing to do
 //! ```
 //! The floor is three quarters of the reserve. The allowance is renewed whenever compaction has nothing to do, because
-//! a disk that is full of live data can be emptied only by more deletes.
+//! a disk that is full of live data can be emptied only by more deletes. A compaction of many segments does not stop
+//! writes either, because they get half of what each segment frees.
 
 use crate::Engine;
 use crate::log::record::Record;
@@ -29,6 +30,8 @@ pub(crate) struct Headroom {
     pub(super) measured_at: u64,
     /// Where the allowance begins. The records that compaction rewrites move it forward, so that they do not use it.
     pub(super) allowed_from: u64,
+    /// The bytes that the compaction under way will free.
+    pub(super) garbage_bytes: u64,
 }
 
 impl Engine {
@@ -57,14 +60,22 @@ impl Engine {
         self.free_ahead().map(|free| free.saturating_sub(self.bytes_to_rewrite()))
     }
 
-    /// The free bytes on the disk once the whole log is written.
+    /// The free bytes on the disk once the whole log is written; `None` if the disk's size is unknown.
     #[inline]
-    fn free_ahead(&self) -> Option<u64> {
+    #[must_use]
+    pub fn free_ahead(&self) -> Option<u64> {
         let unmeasured = self.log.end().saturating_sub(self.headroom.measured_at);
         self.compaction.free().map(|free| free.saturating_sub(unmeasured))
     }
 
-    /// Renews the allowance if the disk has space, or if compaction has just looked for work and `is_idle`.
+    /// Gives writes half of the bytes that compaction has just freed, up to a whole allowance.
+    pub(super) fn share_freed_bytes(&mut self) {
+        let Headroom { allowed_from, garbage_bytes, .. } = self.headroom;
+        self.headroom.allowed_from = self.log.end().min(allowed_from + garbage_bytes / 2);
+    }
+
+    /// Renews the allowance if the disk has space, or if compaction `is_idle`: it has just found that it can free
+    /// nothing now.
     pub(super) fn renew_allowance(&mut self, is_idle: bool) {
         if self.free_ahead().is_none_or(|free| self.above_floor(free) > 0) {
             self.headroom.allowed_from = self.log.end();
