@@ -29,8 +29,15 @@ use gtstore_values::register::is_reserved;
 
 /// Estimated bytes of one record in an index file, with a short key.
 const INDEX_RECORD_BYTES: u64 = 48;
-/// A Paxos proposal that logs up to this many bytes may use the last free space. It may be the delete that frees more.
-const SMALL_WRITE_BYTES: usize = 64 << 10;
+/// A Paxos proposal of up to this many bytes may use the last free space. It may be the delete that frees more.
+const SMALL_FRAME_BYTES: usize = 64 << 10;
+/// How often a new leader's recovery of a held frame logs that frame: to adopt it, and to apply it.
+const RECOVERY_COPIES: u64 = 2;
+/// How often a held frame is logged at most.
+const HELD_COPIES: u64 = 1 + RECOVERY_COPIES;
+/// A leader proposes a frame only if it has space for this many copies. That is more than a vote needs, so that an
+/// owner with a little less space agrees too.
+const PROPOSED_COPIES: u64 = HELD_COPIES + 1;
 
 /// A node's disk in bytes, for monitoring.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -93,6 +100,11 @@ impl Space {
         !self.is_full && (is_delete || !self.is_low)
     }
 
+    /// The free bytes that large frames leave to small ones.
+    fn margin(self) -> u64 {
+        self.figures.reserve / 16
+    }
+
     /// The state that the node reports.
     pub(super) fn room(self) -> Room {
         match (self.is_full, self.is_low) {
@@ -107,6 +119,12 @@ impl Space {
     fn takes_copy(self, object: &Object) -> bool {
         !self.is_full && (!self.is_scarce || !self.is_last && is_deleted(object))
     }
+}
+
+/// Whether a frame is small, or so many copies of it leave `margin` of the `free` bytes.
+#[inline]
+fn fits(frame_bytes: usize, copies: u64, margin: u64, free: impl FnOnce() -> Option<u64>) -> bool {
+    frame_bytes <= SMALL_FRAME_BYTES || free().is_none_or(|free| frame_bytes as u64 * copies + margin <= free)
 }
 
 fn is_deleted(object: &Object) -> bool {
@@ -214,15 +232,26 @@ impl Replica {
     /// it, those of compaction too.
     #[inline]
     pub(super) fn check_space_for_frame(&self, motion: &Motion) -> Result<(), Refusal> {
-        let bytes = match motion {
-            Motion::Accept(frame) => frame.bytes().len(),
-            // A held frame may be logged again when it is merged.
-            Motion::Hold(frame) | Motion::Adopt(frame) => 2 * frame.bytes().len(),
-            _ => 0,
+        let (frame, copies, margin) = match motion {
+            Motion::Accept(frame) => (frame, 1, self.space.margin()),
+            Motion::Hold(frame) => (frame, HELD_COPIES, self.space.margin()),
+            // The frame's shards serve nothing until it is recovered, so it may use the margin.
+            Motion::Adopt(frame) => (frame, RECOVERY_COPIES, 0),
+            _ => return Ok(()),
         };
-        let lacks = |free: u64| bytes as u64 + self.space.figures.reserve / 16 > free;
-        let is_too_large = bytes > SMALL_WRITE_BYTES && self.engine.unclaimed_bytes().is_some_and(lacks);
-        if is_too_large { Err(Refusal::Full) } else { Ok(()) }
+        let fits = fits(frame.bytes().len(), copies, margin, || self.engine.unclaimed_bytes());
+        if fits { Ok(()) } else { Err(Refusal::Full) }
+    }
+
+    /// Whether this node, as a leader, has the disk space to propose a frame of this size now.
+    #[inline]
+    pub fn may_propose(&self, bytes: usize) -> bool {
+        fits(bytes, PROPOSED_COPIES, self.space.margin(), || self.engine.unclaimed_bytes())
+    }
+
+    /// Like [`may_propose`](Self::may_propose), once the compaction under way has ended.
+    pub fn may_propose_soon(&self, bytes: usize) -> bool {
+        fits(bytes, PROPOSED_COPIES, self.space.margin(), || self.engine.free_ahead())
     }
 
     /// Whether a Paxos proposal would add to the node's memory use for long. A change of an existing key does not,

@@ -127,10 +127,9 @@ impl Replica {
     /// Votes on a leader's proposals, which are of one keyspace, and replies once the votes are durable.
     pub fn vote_all(&mut self, to: Requester, proposals: &[Proposal], base: &mut Base) {
         let vote = |proposal: &Proposal| match proposal.motion {
-            // A leader makes its writes wait for its own compaction, and does not know how far this node's is.
-            Motion::Accept(_) | Motion::Hold(_) if self.engine.is_overdrawn() => {
-                Vote::Refused(Refusal::Overloaded).into()
-            }
+            // A leader makes its writes wait for its own compaction, and does not know how far this node's is. An
+            // `Accept` passes, because a read or the renewal of a lease may need it.
+            Motion::Hold(_) if self.engine.is_overdrawn() => Vote::Refused(Refusal::Overloaded).into(),
             _ => self.vote(proposal, base),
         };
         let votings: Vec<Voting> = proposals.iter().map(vote).collect();

@@ -28,6 +28,7 @@
 use super::check::Checked;
 use super::noting::{About, command_of};
 use super::request::{NotBegun, ReplyTo, Request, Step};
+use super::strong::check_room;
 use crate::disk_wait::DiskWait;
 use crate::env::Env;
 use crate::io::Lane;
@@ -38,7 +39,7 @@ use crate::pending::{Event, Owner, RowId, Wait};
 use gtstore_engine::Loaded;
 use gtstore_protocol::limits::{LONG_STEP_MS, REPLICAS_MAX};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::{Instant, NodeId};
+use gtstore_protocol::types::{Instant, NodeId, Room};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::v1::Payload;
 use gtstore_protocol::wire::client::{
@@ -342,7 +343,7 @@ impl Forward {
         if is_busy && self.stays_with_leader(env) && self.is_asking(from) {
             self.is_overloaded = reason == Rejection::Overloaded;
             self.ask_leader_again(env)
-        } else if is_busy || reason.may_pass() {
+        } else if is_busy || (reason.may_pass() && !self.is_full_everywhere(from, reason, env)) {
             // A request that came too late to begin at that owner may still be in time at another.
             self.note_refusal(reason);
             self.go_on_without(from, env)
@@ -437,6 +438,15 @@ impl Forward {
     /// Whether any owner other than the `silent` one is heard.
     fn has_alternative(&self, silent: NodeId, env: &Env) -> bool {
         self.checked.holders(env).any(|node| node != silent && env.hears(node))
+    }
+
+    /// Whether a leader has refused a strong write for space that the other owners lack too. Asking them would only
+    /// start an election. If the leader can write nothing at all, though, they may still take a delete.
+    fn is_full_everywhere(&self, leader: NodeId, reason: Rejection, env: &Env) -> bool {
+        matches!(reason, Rejection::DiskFull { .. })
+            && self.is_strong_write()
+            && env.peers.heartbeat(leader).vitals.room == Room::Low
+            && check_room(self.checked.place.shard(), env).is_err()
     }
 
     /// Remembers a refusal that is the best explanation if no other owner serves the request either.

@@ -54,6 +54,7 @@ mod invariants;
 mod jobs;
 mod redis;
 
+pub(super) use jobs::call::check_room;
 pub(super) use jobs::copy::write_register;
 pub(super) use jobs::reclaim::Removal;
 pub(super) use jobs::step::{Inquiry, StepRequester};
@@ -463,6 +464,10 @@ impl Strong {
                 self.look_by(env.now().after_ms(QUEUE_LOOK_MS));
             }
             Later::Never => self.hand_on(id, env),
+            Later::DiskFull => {
+                job.refuse(Rejection::DiskFull { node: env.me() }, &mut self.stepped, env);
+                self.jobs.remove(id);
+            }
         }
     }
 

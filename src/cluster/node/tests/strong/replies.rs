@@ -75,6 +75,10 @@ impl Cluster {
         self.replies(1, key.as_bytes(), &set);
     }
 
+    fn set_free(&mut self, nodes: &[u32], bytes: u64) {
+        nodes.iter().for_each(|&id| self.tell(id, Input::Disk(DiskEvent::Free(bytes))));
+    }
+
     fn lower_limit_on_values(&mut self) {
         let limits = KeyspaceLimits { value_bytes_max: 1 << 20, ..KeyspaceLimits::DEFAULT };
         self.change_table(|table| table.edit_keyspace(SHARD.0, &Edit::Limit(limits)).unwrap());
@@ -151,12 +155,56 @@ fn without_room_for_its_writes_a_retry_gets_its_replies_and_runs_nothing() {
     let mut cluster = Cluster::with_jobs(&[7], Planted::NONE);
     let [ran, new] = [["SET a 1", "LPOP jobs"], ["SET b 1", "LPOP jobs"]].map(|it| cluster.batch_of(&it));
     let first = cluster.replies(1, &lanes(), &ran);
-    cluster.tell(3, Input::Disk(DiskEvent::Free(999)));
+    cluster.set_free(&[3], 999);
     cluster.pass(2000);
     assert_eq!(cluster.repeat(&lanes(), &ran), first);
     let id = cluster.begin_of(2, &lanes(), &Write { attempt: 1, ..new });
     assert_eq!(cluster.answer(id), "unknown");
     assert_eq!(cluster.node(2).engine().names(SHARD, None).filter(|name| name[..] == *b"b").count(), 0);
+}
+
+#[test]
+fn a_pop_that_does_not_fit_on_the_disk_is_refused_without_an_election() {
+    let mut cluster = Cluster::with_jobs(&[200_000, 200_001], Planted::NONE);
+    let elections = |cluster: &Cluster| [1, 2, 3].map(|at| cluster.node(at).strong_counts().elections);
+    let before = elections(&cluster);
+    cluster.set_free(&[1, 2, 3], 700_000);
+    let (batch, single) = (cluster.batch_of(&["LPOP jobs"]), cluster.on_jobs("LPOP jobs"));
+    let ids = [cluster.begin_of(1, &lanes(), &batch), cluster.begin_of(1, b"jobs", &single)];
+    assert_eq!(ids.map(|id| cluster.answer(id)), ["disk full"; 2]);
+    assert_eq!(elections(&cluster), before);
+    cluster.set_free(&[1, 2, 3], 7_000_000);
+    assert_eq!(lengths(decode_replies(cluster.replies(1, b"jobs", &single))), "200000");
+}
+
+#[test]
+fn a_pop_that_the_other_owners_had_no_space_to_hold_is_recovered_with_its_reply() {
+    let mut cluster = Cluster::with_jobs(&[200_000, 7], Planted::NONE);
+    cluster.set_free(&[2, 3], 550_000);
+    let pop = cluster.on_jobs("LPOP jobs");
+    assert_eq!(lengths(decode_replies(cluster.replies(1, b"jobs", &pop))), "200000");
+}
+
+#[test]
+fn a_retry_and_the_renewal_of_a_lease_do_not_wait_for_compaction() {
+    let mut cluster = Cluster::with_jobs(&[7], Planted::NONE);
+    let lease = |holder: &'static str| Action::Lease { holder: holder.into(), ms: 60_000 };
+    assert_eq!(cluster.act(1, lease("me")), "applied");
+    let pop = cluster.batch_of(&["LPOP jobs"]);
+    let first = cluster.replies(1, &lanes(), &pop);
+    // Compaction cannot look at what is not synced, so the allowance is not renewed.
+    cluster.host(1).is_stalled = true;
+    cluster.set_free(&[1], 10_000);
+    while cluster.node(1).engine().writable_bytes() != Some(0) {
+        cluster.set_string("filler", 4000);
+    }
+    let delete = cluster.command(Condition::Always, Action::Delete);
+    let waiting = cluster.begin_of(1, b"filler", &delete);
+    assert_eq!(cluster.replies(1, &lanes(), &Write { attempt: 1, ..pop }), first);
+    assert_eq!(cluster.act(1, lease("")), "applied");
+    assert!(!cluster.results.contains_key(&waiting));
+    cluster.host(1).is_stalled = false;
+    assert_eq!(cluster.answer(waiting), "applied");
 }
 
 #[test]

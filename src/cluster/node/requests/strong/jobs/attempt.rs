@@ -16,7 +16,7 @@ use crate::env::Env;
 use crate::limits::{JOB_BYTES_MAX, JOB_READ_BYTES_MAX, LOCK_WAIT_MS_MIN, LOCK_WAIT_ROUNDS};
 use crate::requests::strong::redis::paging::{PageChanges, Source};
 use gtstore_engine::{HashedKey, Prefetch};
-use gtstore_protocol::limits::{PREFETCHED_KEYS, VALUE_BYTES_MAX};
+use gtstore_protocol::limits::{PREFETCHED_KEYS, STRONG_FRAME_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, Shard};
 use gtstore_values::batch::Held;
@@ -98,6 +98,11 @@ impl Reached {
 impl<'k> Used<'k> {
     pub fn key(&self) -> &'k Key {
         self.asked.key
+    }
+
+    /// About how many bytes the key takes in a frame.
+    fn bytes(&self) -> usize {
+        self.asked.key.len() + if self.is_changed { self.register.bytes() } else { 0 }
     }
 }
 
@@ -299,9 +304,21 @@ impl<'a> Attempt<'a> {
 
     /// Whether the changes fit a frame.
     pub fn fits<'k: 'u, 'u>(&self, used: impl Iterator<Item = &'u Used<'k>>) -> bool {
-        let bytes =
-            |used: &Used<'_>| used.asked.key.len() + if used.is_changed { used.register.bytes() } else { 0 };
-        used.map(bytes).sum::<usize>() + self.pages.bytes <= self.rules.step.bytes(JOB_BYTES_MAX)
+        used.map(Used::bytes).sum::<usize>() + self.pages.bytes <= self.rules.step.bytes(JOB_BYTES_MAX)
+    }
+
+    /// Checks that the disk has space for the changes, and for the replies that are kept with them.
+    #[inline]
+    pub fn check_disk<'k: 'u, 'u>(
+        &self,
+        used: impl Iterator<Item = &'u Used<'k>>,
+        env: &Env,
+    ) -> Result<(), Later> {
+        // Most disks have space for any frame, which saves adding up the keys.
+        if env.replica.may_propose(STRONG_FRAME_BYTES_MAX) {
+            return Ok(());
+        }
+        self.leader.check_disk(used.map(Used::bytes).sum::<usize>() + self.pages.bytes_with_replies(), env)
     }
 
     /// Ends an attempt that has changed nothing. A majority must still confirm its reads.

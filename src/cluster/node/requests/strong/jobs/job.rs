@@ -105,6 +105,8 @@ pub enum Later {
     Pause,
     /// Nothing: this node cannot lead the shard, so the job must go to another owner.
     Never,
+    /// Nothing: the job's changes do not fit on the disk, so it is refused.
+    DiskFull,
 }
 
 impl Jobs {

@@ -98,6 +98,18 @@ impl Leader {
         env.replica.confirms(keyspace, Arc::clone(&shards), &env.base).then_some(shards)
     }
 
+    /// Checks that the disk has space for a job's changes of this size. If this node's vote refused them later, its
+    /// term would end, and the other jobs of that proposal would not learn their outcome.
+    #[inline]
+    pub fn check_disk(&self, bytes: usize, env: &Env) -> Result<(), Later> {
+        let drafted: usize = self.flights.drafts.iter().map(|&id| self.flights[id].bytes).sum();
+        match env.replica.may_propose(drafted + bytes) {
+            true => Ok(()),
+            false if env.replica.may_propose_soon(bytes) => Err(Later::Pause),
+            false => Err(Later::DiskFull),
+        }
+    }
+
     /// Adds a key's state to a proposal that is still being collected, or replaces the state that is there.
     #[inline]
     pub fn open(&mut self, id: CellId, flight: FlightId, mut register: Register, is_changed: bool) {

@@ -184,6 +184,9 @@ impl Leader {
             })?;
         if let Work::Call(call) = work {
             self.tend_replies(call, reads, OnKey { scope, key, register }, &mut pages, rules, env)?;
+            if progress.is_changed && scope.writes {
+                self.check_disk(register.bytes() + pages.bytes_with_replies(), env)?;
+            }
         }
         // A collection's pages change only in an atomic multi-key proposal. If its key is in another unsent proposal,
         // the job waits for that one to end.

@@ -77,8 +77,7 @@ impl Strong {
             (self.cautions.has_large, waits) =
                 (bytes > VALUE_BYTES_MAX, waits || bytes > LARGE_IN_FLIGHT_BYTES_MAX);
         }
-        // On a nearly full disk, clients' writes wait for compaction.
-        let writable = env.replica.engine.writable_bytes().filter(|_| job.serves_client() && !job.is_read());
+        let writable = env.replica.engine.writable_bytes().filter(|_| job.waits_for_compaction());
         waits |= writable.is_some_and(|writable| flights.bytes(|_| true) as u64 >= writable);
         // Two kinds of write pass here although the keyspace is full: a Redis batch, whose commands are refused one by
         // one, and a retry, which may only need its stored result.
@@ -116,6 +115,13 @@ impl Job {
         }
     }
 
+    /// Whether the job waits for compaction on a nearly full disk, as most writes of clients do. A retry does not,
+    /// because its receipt may hold a popped element, and a lease would end while its renewal waits.
+    fn waits_for_compaction(&self) -> bool {
+        let renews = |action: &Action| matches!(action, Action::Lease { .. }) && !action.adds_value();
+        self.serves_client() && !self.is_read() && !self.work.may_be_applied() && !self.has_action(renews)
+    }
+
     /// Whether the job may apply an action for which `is_meant` holds.
     fn has_action(&self, is_meant: impl Fn(&Action) -> bool) -> bool {
         match &self.work {
@@ -135,7 +141,7 @@ impl Job {
         self.refuse(if is_call { Rejection::Contended } else { Rejection::UnknownKeyspace }, stepped, env);
     }
 
-    fn refuse(&self, reason: Rejection, stepped: &mut Vec<(StepRequester, StepReply)>, env: &mut Env) {
+    pub fn refuse(&self, reason: Rejection, stepped: &mut Vec<(StepRequester, StepReply)>, env: &mut Env) {
         match &self.work {
             Work::Call(call) => call.refuse(&self.key, reason, env),
             Work::Step(step) => stepped.push(step.refusal(reason)),

@@ -50,6 +50,7 @@ impl Leader {
             Some(mut record) => {
                 record.register.conclude(Arc::clone(&verdict), rules);
                 record.is_changed = true;
+                attempt.check_disk(std::iter::once(&record).chain(&keys), env)?;
                 attempt.commit(std::iter::once(record).chain(keys), env)
             }
             None => attempt.confirm(keys.iter()),

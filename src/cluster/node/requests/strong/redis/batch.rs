@@ -103,6 +103,7 @@ impl Leader {
                     attempt.keep_replies(reply_key(address, operation), kept, env)?;
                 }
                 own.is_changed = true;
+                attempt.check_disk(iter::once(&own).chain(keys.iter().flatten()), env)?;
                 attempt.commit(iter::once(own).chain(keys.into_iter().flatten()), env)
             }
             None => attempt.confirm(keys.iter().flatten()),

@@ -63,6 +63,11 @@ pub struct Source<'a> {
 }
 
 impl PageChanges {
+    /// The bytes of the changed pages and of the kept replies.
+    pub fn bytes_with_replies(&self) -> usize {
+        self.bytes + self.replies.as_ref().map_or(0, |replies| replies.register.bytes())
+    }
+
     pub fn is_empty(&self) -> bool {
         self.pages.is_empty() && self.replies.is_none()
     }
