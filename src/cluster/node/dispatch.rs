@@ -7,7 +7,7 @@ use super::feed::Asked;
 use super::io::{Input, Lane, Output};
 use super::pending::{Event, Owner, RowId};
 use super::replica::PeerRead;
-use super::requests::ReplyTo;
+use super::requests::{ReplyTo, check_room};
 use super::upkeep::{compare_lists, compare_roots, shared_sums};
 use super::{Node, Stage};
 use gtstore_engine::{DiskEvent, Loaded};
@@ -19,7 +19,7 @@ use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Requ
 use gtstore_protocol::wire::local::LocalRequest;
 use gtstore_protocol::wire::manager::NodeToManager;
 use gtstore_protocol::wire::peer::{
-    ClusterReply, CompareReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft, Vote,
+    ClusterReply, CompareReply, PeerReply, PeerRequest, Proposal, ReapReply, Refusal, TimeLeft, Vote,
 };
 
 impl Node {
@@ -218,7 +218,13 @@ impl Node {
                     let refusal = Vote::Refused(Refusal::Stale(self.env.base.view.epoch()));
                     self.env.base.reply(requester, PeerReply::Voted(vec![refusal.into(); proposals.len()]));
                 } else {
-                    self.env.replica.vote_all(requester, &proposals, &mut self.env.base);
+                    let has_room = |it: &Proposal| {
+                        it.shards
+                            .first()
+                            .is_some_and(|led| check_room((it.keyspace, led.sector), &self.env).is_ok())
+                    };
+                    let is_spare = self.env.replica.engine.is_overdrawn() && proposals.iter().any(has_room);
+                    self.env.replica.vote_all(requester, &proposals, is_spare, &mut self.env.base);
                 }
             }
             PeerRequest::Frames { keyspace, sectors, known } => {

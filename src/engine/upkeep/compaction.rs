@@ -173,6 +173,14 @@ impl Engine {
         self.segments.get(segment).map_or(0, |found| found.live.saturating_sub(self.compaction.moved_bytes))
     }
 
+    /// The size of the segment that is being compacted.
+    pub(super) fn bytes_to_remove(&self) -> u64 {
+        let (Phase::Scanning { segment } | Phase::Scanned { segment, .. }) = self.compaction.phase else {
+            return 0;
+        };
+        self.segments.get(segment).map_or(0, |found| found.end - segment)
+    }
+
     fn advance_compaction(&mut self, now: Now) {
         self.compaction.now = now.mono;
         if self.is_pinned() && !self.settings.planted.is(Mutant::RemovePinned) {

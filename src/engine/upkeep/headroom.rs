@@ -60,10 +60,15 @@ impl Engine {
         self.free_ahead().map(|free| free.saturating_sub(self.bytes_to_rewrite()))
     }
 
-    /// The free bytes on the disk once the whole log is written; `None` if the disk's size is unknown.
-    #[inline]
+    /// The free bytes once the compaction under way has removed its segment; `None` if the disk's size is unknown.
     #[must_use]
-    pub fn free_ahead(&self) -> Option<u64> {
+    pub fn free_after_compaction(&self) -> Option<u64> {
+        self.unclaimed_bytes().map(|free| free.saturating_add(self.bytes_to_remove()))
+    }
+
+    /// The free bytes on the disk once the whole log is written.
+    #[inline]
+    fn free_ahead(&self) -> Option<u64> {
         let unmeasured = self.log.end().saturating_sub(self.headroom.measured_at);
         self.compaction.free().map(|free| free.saturating_sub(unmeasured))
     }

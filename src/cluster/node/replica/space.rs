@@ -251,7 +251,7 @@ impl Replica {
 
     /// Like [`may_propose`](Self::may_propose), once the compaction under way has ended.
     pub fn may_propose_soon(&self, bytes: usize) -> bool {
-        fits(bytes, PROPOSED_COPIES, self.space.margin(), || self.engine.free_ahead())
+        fits(bytes, PROPOSED_COPIES, self.space.margin(), || self.engine.free_after_compaction())
     }
 
     /// Whether a Paxos proposal would add to the node's memory use for long. A change of an existing key does not,

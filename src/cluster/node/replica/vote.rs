@@ -124,12 +124,15 @@ impl Voter {
 }
 
 impl Replica {
-    /// Votes on a leader's proposals, which are of one keyspace, and replies once the votes are durable.
-    pub fn vote_all(&mut self, to: Requester, proposals: &[Proposal], base: &mut Base) {
+    /// Votes on a leader's proposals, which are of one keyspace, and replies once the votes are durable. `is_spare`
+    /// says that this node must wait for its compaction, and that a majority of the owners has space.
+    pub fn vote_all(&mut self, to: Requester, proposals: &[Proposal], is_spare: bool, base: &mut Base) {
+        // A leader makes its writes wait for its own compaction, and does not know how far this node's is.
+        let is_overdrawn = self.engine.is_overdrawn();
         let vote = |proposal: &Proposal| match proposal.motion {
-            // A leader makes its writes wait for its own compaction, and does not know how far this node's is. An
-            // `Accept` passes, because a read or the renewal of a lease may need it.
-            Motion::Hold(_) if self.engine.is_overdrawn() => Vote::Refused(Refusal::Overloaded).into(),
+            Motion::Hold(_) if is_overdrawn => Vote::Refused(Refusal::Overloaded).into(),
+            // A read or the renewal of a lease may need an `Accept`, so it passes if the majority depends on this node.
+            Motion::Accept(_) if is_spare => Vote::Refused(Refusal::Overloaded).into(),
             _ => self.vote(proposal, base),
         };
         let votings: Vec<Voting> = proposals.iter().map(vote).collect();

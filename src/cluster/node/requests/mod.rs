@@ -34,6 +34,7 @@ pub use bundle::Bundles;
 pub use check::Checked;
 pub use request::ReplyTo;
 pub use scan::{estimate_keys, keys_in_slot};
+pub(crate) use strong::check_room;
 pub use strong::own_string;
 
 use super::disk_wait::DiskWait;

@@ -54,7 +54,7 @@ mod invariants;
 mod jobs;
 mod redis;
 
-pub(super) use jobs::call::check_room;
+pub(crate) use jobs::call::check_room;
 pub(super) use jobs::copy::write_register;
 pub(super) use jobs::reclaim::Removal;
 pub(super) use jobs::step::{Inquiry, StepRequester};
@@ -464,8 +464,12 @@ impl Strong {
                 self.look_by(env.now().after_ms(QUEUE_LOOK_MS));
             }
             Later::Never => self.hand_on(id, env),
+            Later::Space => {
+                job.note(Behind::Calls);
+                self.put_off(id, Later::Pause, env);
+            }
             Later::DiskFull => {
-                job.refuse(Rejection::DiskFull { node: env.me() }, &mut self.stepped, env);
+                job.refuse_for_space(&mut self.stepped, env);
                 self.jobs.remove(id);
             }
         }

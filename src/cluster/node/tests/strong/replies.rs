@@ -2,6 +2,7 @@
 //! is. Otherwise the elements that the command has removed would be lost.
 
 use super::calls::SHARD;
+use super::steps::of;
 use super::*;
 use crate::Options;
 use crate::io::Input;
@@ -14,7 +15,7 @@ use gtstore_protocol::memory::Budget;
 use gtstore_protocol::ring::{Edit, KeyspaceLimits, Level};
 use gtstore_protocol::types::{Key, NodeId, SectorId, WallMs};
 use gtstore_protocol::wire::client::erasure::{Ask, Part, State};
-use gtstore_protocol::wire::client::{ClientReply, KeyResult, Write};
+use gtstore_protocol::wire::client::{ClientReply, KeyResult, Op, TransactionCall, Write};
 use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::Call;
 use gtstore_values::limits::REDIS_RECEIPT_BYTES_MAX;
@@ -46,11 +47,15 @@ impl Cluster {
     fn with_jobs(lengths: &[usize], planted: Planted) -> Self {
         let options = Options { planted, reap_after_ms: RECEIPT_MS, ..options("") };
         let mut cluster = Cluster::with(3, 3, Durability::Sync, options);
-        for &length in lengths {
-            let push = cluster.on_jobs(&format!("RPUSH jobs {}", "j".repeat(length)));
-            cluster.replies(1, b"jobs", &push);
-        }
+        cluster.push_jobs(lengths);
         cluster
+    }
+
+    fn push_jobs(&mut self, lengths: &[usize]) {
+        for &length in lengths {
+            let push = self.on_jobs(&format!("RPUSH jobs {}", "j".repeat(length)));
+            self.replies(1, b"jobs", &push);
+        }
     }
 
     /// A new client's write that runs the Redis command `line` on a single key.
@@ -165,14 +170,22 @@ fn without_room_for_its_writes_a_retry_gets_its_replies_and_runs_nothing() {
 
 #[test]
 fn a_pop_that_does_not_fit_on_the_disk_is_refused_without_an_election() {
-    let mut cluster = Cluster::with_jobs(&[200_000, 200_001], Planted::NONE);
+    let options = Options { disk_reserve_bytes: 1_000_000, ..options("") };
+    let mut cluster = Cluster::with(3, 3, Durability::Sync, options);
+    cluster.push_jobs(&[200_000, 200_001]);
+    cluster.set_free(&[1, 2, 3], 700_000);
+    cluster.pass(2000);
     let elections = |cluster: &Cluster| [1, 2, 3].map(|at| cluster.node(at).strong_counts().elections);
     let before = elections(&cluster);
-    cluster.set_free(&[1, 2, 3], 700_000);
     let (batch, single) = (cluster.batch_of(&["LPOP jobs"]), cluster.on_jobs("LPOP jobs"));
-    let ids = [cluster.begin_of(1, &lanes(), &batch), cluster.begin_of(1, b"jobs", &single)];
+    let ids = [cluster.begin_of(1, &lanes(), &batch), cluster.submit_of(2, b"jobs", &single)];
     assert_eq!(ids.map(|id| cluster.answer(id)), ["disk full"; 2]);
-    assert_eq!(elections(&cluster), before);
+
+    let pop = Op::new("jobs", Head::default().run_all(&[call("LPOP jobs")], 1));
+    let transaction = cluster.call(&TransactionCall::Run(of([pop, Op::delete("other")])));
+    let id = cluster.submit(2, &transaction);
+    assert_eq!((&cluster.answer(id)[..], elections(&cluster)), ("failed", before));
+
     cluster.set_free(&[1, 2, 3], 7_000_000);
     assert_eq!(lengths(decode_replies(cluster.replies(1, b"jobs", &single))), "200000");
 }

@@ -58,8 +58,13 @@ impl Cluster {
 
     /// Sends a client's request, and does not wait for its reply.
     pub(super) fn submit(&mut self, at: u32, write: &Write) -> RequestId {
+        self.submit_of(at, &key(), write)
+    }
+
+    pub(super) fn submit_of(&mut self, at: u32, key: &[u8], write: &Write) -> RequestId {
         self.calls += 1;
-        let terms = Terms { keyspace: KEYSPACE.to_owned(), ..terms() }.for_command();
+        let key = Bytes::copy_from_slice(key);
+        let terms = Terms { keyspace: KEYSPACE.to_owned(), key, ..terms() }.for_command();
         let (request, time_left) =
             (RequestId(self.calls), TimeLeft { ttl_ms: 2000, sent_us: self.now().mono.0 });
         let message =

@@ -103,6 +103,8 @@ pub enum Later {
     /// An election, the recovery of earlier terms' proposals, or a checkpoint.
     Lead,
     Pause,
+    /// Disk space, which compaction or the other jobs of this turn have claimed.
+    Space,
     /// Nothing: this node cannot lead the shard, so the job must go to another owner.
     Never,
     /// Nothing: the job's changes do not fit on the disk, so it is refused.

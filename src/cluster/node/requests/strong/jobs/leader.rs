@@ -105,7 +105,7 @@ impl Leader {
         let drafted: usize = self.flights.drafts.iter().map(|&id| self.flights[id].bytes).sum();
         match env.replica.may_propose(drafted + bytes) {
             true => Ok(()),
-            false if env.replica.may_propose_soon(bytes) => Err(Later::Pause),
+            false if env.replica.may_propose_soon(bytes) => Err(Later::Space),
             false => Err(Later::DiskFull),
         }
     }

@@ -13,12 +13,14 @@ use super::ids::{CellId, FlightId};
 use super::job::{Job, JobParts, Later, Work};
 use super::latest::{Miss, Reader};
 use super::leader::{Leader, Needs, RunResult, wait_for_time};
+use super::step::StepCall;
 use crate::env::Env;
 use crate::limits::CALLS_PER_PROPOSAL;
 use crate::requests::strong::redis::paging::PageChanges;
 use crate::requests::strong::redis::replies::OnKey;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::Term;
+use gtstore_protocol::wire::peer::Step;
 use gtstore_values::batch::Paging;
 use gtstore_values::register::{Holder, Register, Rules};
 use smallvec::smallvec;
@@ -184,9 +186,11 @@ impl Leader {
             })?;
         if let Work::Call(call) = work {
             self.tend_replies(call, reads, OnKey { scope, key, register }, &mut pages, rules, env)?;
-            if progress.is_changed && scope.writes {
-                self.check_disk(register.bytes() + pages.bytes_with_replies(), env)?;
-            }
+        }
+        // A transaction is checked when it takes its locks. Once it is decided, its steps must go through.
+        let may_refuse = matches!(work, Work::Call(_) | Work::Step(StepCall { step: Step::Lock { .. }, .. }));
+        if may_refuse && progress.is_changed && scope.writes {
+            self.check_disk(register.bytes() + pages.bytes_with_replies(), env)?;
         }
         // A collection's pages change only in an atomic multi-key proposal. If its key is in another unsent proposal,
         // the job waits for that one to end.

@@ -2,7 +2,7 @@
 //! links must not be crowded with large values. A fast path skips most of this while no keyspace is bounded, sealed or
 //! being deleted, and no large proposal is in flight.
 
-use super::call::Behind;
+use super::call::{Behind, check_room};
 use super::ids::JobId;
 use super::job::{Job, Later, Work};
 use super::step::StepRequester;
@@ -141,7 +141,18 @@ impl Job {
         self.refuse(if is_call { Rejection::Contended } else { Rejection::UnknownKeyspace }, stepped, env);
     }
 
-    pub fn refuse(&self, reason: Rejection, stepped: &mut Vec<(StepRequester, StepReply)>, env: &mut Env) {
+    /// Refuses a job whose changes do not fit on the disk. A transaction's coordinator would then ask the next owner,
+    /// which starts an election. So if the other owners lack space too, it is told that this leader is busy.
+    pub fn refuse_for_space(&self, stepped: &mut Vec<(StepRequester, StepReply)>, env: &mut Env) {
+        let stays = matches!(self.work, Work::Step(_)) && check_room(self.shard, env).is_err();
+        self.refuse(
+            if stays { Rejection::Overloaded } else { Rejection::DiskFull { node: env.me() } },
+            stepped,
+            env,
+        );
+    }
+
+    fn refuse(&self, reason: Rejection, stepped: &mut Vec<(StepRequester, StepReply)>, env: &mut Env) {
         match &self.work {
             Work::Call(call) => call.refuse(&self.key, reason, env),
             Work::Step(step) => stepped.push(step.refusal(reason)),
