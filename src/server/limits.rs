@@ -12,13 +12,13 @@ pub(crate) const READ_TURN_BYTES_MAX: usize = 64 << 20;
 
 /// The smallest memory budget that can be set. The program, its tables and a password's hash take half of it.
 pub(crate) const BUDGET_BYTES_MIN: u64 = 64 << 20;
-/// If a node's memory limit is below this many bytes, it makes glibc allocate large blocks with `mmap`, so that they
+/// If a node's memory budget is below this many bytes, it makes glibc allocate large blocks with `mmap`, so that they
 /// return to the system when they are freed. That costs page faults, so a node with more memory instead lets glibc keep
 /// some tens of MiB of freed blocks.
 pub(crate) const TUNED_BELOW_BYTES: u64 = 1 << 30;
 /// The size in bytes from which such a node allocates a block with `mmap`. It equals glibc's initial threshold.
 pub(crate) const MAPPED_BYTES_MIN: usize = 128 << 10;
-/// If a node's memory limit is below this many bytes, it allocates blocks with `mmap` from [`TINY_MAPPED_BYTES_MIN`]
+/// If a node's memory budget is below this many bytes, it allocates blocks with `mmap` from [`TINY_MAPPED_BYTES_MIN`]
 /// bytes on. It has no room for glibc to keep the freed buffers of many connections, which have about 64 KiB each.
 pub(crate) const TINY_BELOW_BYTES: u64 = 256 << 20;
 pub(crate) const TINY_MAPPED_BYTES_MIN: usize = 32 << 10;

@@ -1,4 +1,4 @@
-//! A node's memory budget within the limit of its process, and the allocator's settings under a small limit.
+//! A node's memory budget within the limit of its process, and the allocator's settings under a small budget.
 
 use crate::args::size;
 use crate::limits::{
@@ -26,20 +26,19 @@ pub(crate) fn budget(setting: Option<&str>) -> Budget {
     Budget { bytes: given.or(limit).unwrap_or(MEMORY_BYTES_DEFAULT) }
 }
 
-/// Under a small limit, replaces this process by one whose allocator returns large blocks to the system at once. By
+/// Under a small budget, replaces this process by one whose allocator returns large blocks to the system at once. By
 /// default glibc keeps ever larger ones, up to 32 MiB each, and it reads the setting only when a program starts. Call
-/// this first in `main`.
-pub(crate) fn tune_allocator() {
+/// this before `main` has done anything that it cannot do again.
+pub(crate) fn tune_allocator(budget: Budget) {
     // This variable tells the new process that it has been executed again already. It prevents an endless loop of
     // `exec` calls where the dynamic loader removes `MALLOC_MMAP_THRESHOLD_` from the environment.
     const MARK: &str = "_GTSTORE_TUNED";
     const MAPPED_FROM: &str = "MALLOC_MMAP_THRESHOLD_";
     let is_tuned = [MARK, MAPPED_FROM].iter().any(|name| env::var_os(name).is_some());
-    let limit = Platform::current().memory_limit_bytes().unwrap_or(MEMORY_BYTES_DEFAULT);
-    if !cfg!(target_env = "gnu") || is_tuned || limit >= TUNED_BELOW_BYTES {
+    if !cfg!(target_env = "gnu") || is_tuned || budget.bytes >= TUNED_BELOW_BYTES {
         return;
     }
-    let mapped_from = if limit < TINY_BELOW_BYTES { TINY_MAPPED_BYTES_MIN } else { MAPPED_BYTES_MIN };
+    let mapped_from = if budget.bytes < TINY_BELOW_BYTES { TINY_MAPPED_BYTES_MIN } else { MAPPED_BYTES_MIN };
     // If the program was started as an argument of the dynamic loader (`ld.so`), `current_exe` is the loader, which
     // must not be executed with our arguments. So check the file's name.
     let is_own =

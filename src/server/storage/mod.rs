@@ -19,11 +19,12 @@ mod settings;
 use super::event::{Dialed, Event};
 use super::files::{Files, ListFile};
 use super::logging::announce;
+use super::memory;
 use super::notify;
 use super::ports::web::Web;
 use super::read_thread::Readers;
 use super::server::{self, Server, listen};
-use super::settings::{self as shared, Reloads};
+use super::settings::{self as shared, Reloads, table};
 use super::turn::Driver;
 use budget::Meter;
 use first::{Taken, look_for_first};
@@ -68,7 +69,7 @@ pub const NAME: &str = shared::Server::Node.name();
 /// Runs a storage node until it is stopped, or inspects a data directory. `args` excludes the program's name.
 #[must_use]
 pub fn main(args: &[String]) -> ExitCode {
-    crate::memory::tune_allocator();
+    memory::tune_allocator(memory::budget(None));
     crate::process::end_at_signals();
     let (mut settings, values) = match shared::read::<Settings>(args) {
         Ok(read) => read,
@@ -76,6 +77,11 @@ pub fn main(args: &[String]) -> ExitCode {
     };
     if let Some(inspection) = &settings.inspection {
         return inspection.run();
+    }
+    // `--memory-bytes` may be lower than the process's limit. The new process reads the settings again, which a pipe
+    // does not allow.
+    if values.path(&table::CONFIG).is_none_or(|path| path.is_file()) {
+        memory::tune_allocator(settings.node.budget);
     }
     if let Err(what) = settings.read_invitation(&values) {
         return values.server().program().usage_error(&what);

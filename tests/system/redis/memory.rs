@@ -59,3 +59,18 @@ fn a_full_node_refuses_puts_closes_stuck_readers_is_drained_and_takes_puts_again
     }
     wait_until("room", || (client.ask("SET again 1") == "OK").then_some(()));
 }
+
+#[test]
+fn a_node_with_a_small_budget_on_a_large_machine_gives_the_memory_of_large_replies_back() {
+    const JOB_BYTES: usize = 7_000_000;
+    let mut cluster = Cluster::with_node_args(1, 1, &["--memory-bytes", "128MiB", "--cache-bytes", "1MiB"]);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    assert_eq!(client.ask("SET small 1"), "OK");
+    let before = metric(&mut cluster, "process_resident_memory_bytes");
+    let push = format!("RPUSH jobs {}", "j".repeat(JOB_BYTES));
+    assert_eq!([(); 3].map(|()| client.ask(&push)), ["1", "2", "3"]);
+    assert_eq!([(); 3].map(|()| client.run("LPOP jobs").text().len()), [JOB_BYTES; 3]);
+    wait_until("the memory to fall", || {
+        (metric(&mut cluster, "process_resident_memory_bytes") < before + 3 * JOB_BYTES as u64).then_some(())
+    });
+}
