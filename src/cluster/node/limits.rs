@@ -86,8 +86,9 @@ pub(crate) const CACHE_RESIDENT_PERCENT_MAX: u64 = 70;
 /// The cache may grow to this percentage of the budget even if resident memory is high, because the process may never
 /// shrink again.
 pub(crate) const CACHE_PERCENT_MIN: u64 = 6;
-/// Bytes of unread replies that clients which keep reading may have before they are closed, even on a full node. It
-/// allows one large reply beside a few others.
+/// Bytes of unread replies that clients which keep reading may have before they are closed, except on a small node that
+/// is full. It allows one large reply beside a few others. That may be a popped element, which a closed connection
+/// would lose.
 pub(crate) const READERS_BYTES_MIN: u64 = 10 << 20;
 /// Most write ids that a node remembers, as coordinator or replica. They let it deduplicate a repeated request,
 /// and recognise a late first attempt whose retry already ran elsewhere. At 100,000 writes a second this covers

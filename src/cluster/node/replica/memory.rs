@@ -12,7 +12,7 @@ use crate::limits::{
     MEMORY_HYSTERESIS_PERCENT, MEMORY_MARGIN_PART, MEMORY_RESERVE_BYTES, MEMORY_STAGES,
     MEMORY_UNCOUNTED_PERCENT_MAX, PLATEAU_GROWTH_PERCENT_MAX, PLATEAU_READINGS, READERS_BYTES_MIN,
 };
-use gtstore_protocol::limits::BUDGET_BYTES_AMPLE;
+use gtstore_protocol::limits::{BUDGET_BYTES_AMPLE, REQUEST_BUDGET_PART};
 use gtstore_protocol::memory::{Allowance, Budget, MemoryFigures, Pressure};
 use gtstore_protocol::text::human_bytes;
 
@@ -151,8 +151,12 @@ impl Gauge {
         let free = by_use.min((self.share(short.resident) + buffers).saturating_sub(resident));
         let stage = MEMORY_STAGES.iter().rfind(|stage| resident >= self.share(stage.resident));
         let by_resident = stage.map_or(Pressure::Ample, |stage| stage.pressure);
-        let readers_bytes =
-            if by_resident >= scarce.pressure { 0 } else { (free / 2).max(READERS_BYTES_MIN) };
+        // One large reply can raise the resident memory this far by itself, so only a full node allows less.
+        let is_full = by_resident >= scarce.pressure && self.used() >= self.share(MEMORY_FILLED_PERCENT);
+        let readers_bytes = match is_full {
+            true => READERS_BYTES_MIN.min(self.budget.bytes / REQUEST_BUDGET_PART),
+            false => READERS_BYTES_MIN.max(free / 2),
+        };
         Allowance { buffers: self.budget.under(self.pressure.max(by_resident)), readers_bytes }
     }
 
@@ -293,7 +297,7 @@ mod tests {
     #[test]
     fn readers_get_half_of_what_is_neither_used_nor_resident() {
         for (keys, resident, readers, part) in
-            [(15, 15, 30, 1), (15, 45, 20, 1), (70, 70, 10, 2), (15, 90, 0, 8)]
+            [(15, 15, 30, 1), (15, 45, 20, 1), (70, 70, 10, 2), (15, 90, 10, 8)]
         {
             let mut gauge = Gauge::new(Budget { bytes: 100 * PERCENT + MEMORY_RESERVE_BYTES });
             gauge.look(Reading { keys: keys * PERCENT, resident: resident * PERCENT, ..Reading::default() });
@@ -304,6 +308,13 @@ mod tests {
                 "{resident} %"
             );
         }
+    }
+
+    #[test]
+    fn on_a_small_full_node_readers_get_the_share_of_one_request() {
+        let mut gauge = Gauge::new(Budget { bytes: 128 << 20 });
+        gauge.look(Reading { keys: 80 << 20, resident: 100 << 20, ..Reading::default() });
+        assert_eq!(gauge.allowance().readers_bytes, 8 << 20);
     }
 
     #[test]
