@@ -39,6 +39,7 @@ macro_rules! sweeps {
 sweeps! {
     every_seed_keeps_every_promise: Drawn, 0..60;
     a_node_that_its_clone_displaces_has_lost_its_copies: Drawn, [231_376];
+    the_abort_of_an_attempt_whose_clock_was_ahead_stays_until_that_time: Transactions, [238_170];
     an_upgrade_under_faults_ends_and_breaks_no_promise: Upgrades, 0..10;
     a_flush_drops_no_write_that_follows_its_reply: Flushes, 0..10;
     a_listing_by_prefix_has_exactly_the_keys_with_it: Prefixes, 0..5;

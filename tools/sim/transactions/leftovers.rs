@@ -3,7 +3,7 @@
 use super::calls::KEYSPACES;
 use crate::world::World;
 use gtstore_protocol::types::WallMs;
-use gtstore_values::register::{is_pinned, is_reserved};
+use gtstore_values::register::{is_pinned, is_reserved, transaction_of};
 
 /// Describes a key that an owner still keeps for a transaction, if there is one. With `must_reap`, any transaction
 /// record or tombstone that is still stored counts too.
@@ -24,6 +24,11 @@ pub(crate) fn leftover(world: &World, must_reap: bool) -> Option<String> {
                 } else if must_reap && is_dead {
                     let age_ms =
                         world.procs[proc.0].now(world.now_us).wall.0 as i64 - sibling.stamp.wall().0 as i64;
+                    // An abort has its attempt's stamp, which may come from a clock that was ahead. It must stay until
+                    // that time, or the attempt could still commit then.
+                    if age_ms < 0 && transaction_of(&key).is_some() {
+                        continue;
+                    }
                     return Some(format!(
                         "node{}: {key:?} of {shard:?} is {age_ms} ms old, and was not reaped",
                         proc.0
