@@ -26,7 +26,7 @@ pub(crate) fn leftover(world: &World, must_reap: bool) -> Option<String> {
                         world.procs[proc.0].now(world.now_us).wall.0 as i64 - sibling.stamp.wall().0 as i64;
                     // An abort has its attempt's stamp, which may come from a clock that was ahead. It must stay until
                     // that time, or the attempt could still commit then.
-                    if age_ms < 0 && transaction_of(&key).is_some() {
+                    if age_ms < 0 && transaction_of(&key).is_some_and(|id| world.seen.aborted.contains(&id)) {
                         continue;
                     }
                     return Some(format!(

@@ -9,8 +9,8 @@ use gtstore_engine::{DiskRequest, FileName};
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{ClientId, Dot, Key, KeyspaceId, NodeId, OpId};
 use gtstore_protocol::version::{Content, Context, Object, VersionVector};
-use gtstore_protocol::wire::client::DataRequest;
-use gtstore_protocol::wire::peer::{PeerRequest, Record};
+use gtstore_protocol::wire::client::{DataRequest, TransactionId};
+use gtstore_protocol::wire::peer::{PeerRequest, Record, Step};
 use std::collections::{BTreeMap, BTreeSet};
 use twox_hash::XxHash3_64;
 
@@ -21,6 +21,8 @@ pub(crate) struct Seen {
     pub(crate) dots: BTreeMap<(u16, Bytes, Dot), u64>,
     /// Writes that were retried.
     pub(crate) retried: BTreeSet<OpId>,
+    /// The transactions of which one node has asked another to abort an attempt.
+    pub(crate) aborted: BTreeSet<TransactionId>,
     /// Writes that a process has forwarded to another node. If it later coordinates such a write itself, that is a
     /// retry.
     forwarded: BTreeSet<(OpId, ProcId)>,
@@ -233,6 +235,13 @@ impl World {
                     self.seen.retried.extend(own);
                 }
             }
+            PeerRequest::Steps(steps) => {
+                for request in steps {
+                    if let Step::Ask { run, aborts: true } = request.step {
+                        self.seen.aborted.insert(run.transaction);
+                    }
+                }
+            }
             PeerRequest::Introduce { .. }
             | PeerRequest::Transfer { .. }
             | PeerRequest::Doubt { .. }
@@ -264,7 +273,6 @@ impl World {
             | PeerRequest::Frames { .. }
             | PeerRequest::Tend { .. }
             | PeerRequest::Forget { .. }
-            | PeerRequest::Steps(_)
             | PeerRequest::Wait(_)
             | PeerRequest::Scan { .. }
             | PeerRequest::ScanPrefix { .. }
