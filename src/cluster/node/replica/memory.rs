@@ -151,7 +151,8 @@ impl Gauge {
         let free = by_use.min((self.share(short.resident) + buffers).saturating_sub(resident));
         let stage = MEMORY_STAGES.iter().rfind(|stage| resident >= self.share(stage.resident));
         let by_resident = stage.map_or(Pressure::Ample, |stage| stage.pressure);
-        // One large reply can raise the resident memory this far by itself, so only a full node allows less.
+        // One large reply can make resident memory scarce by itself. So readers get less than their minimum only if the
+        // memory is also really in use.
         let is_full = by_resident >= scarce.pressure && self.used() >= self.share(MEMORY_FILLED_PERCENT);
         let readers_bytes = match is_full {
             true => READERS_BYTES_MIN.min(self.budget.bytes / REQUEST_BUDGET_PART),

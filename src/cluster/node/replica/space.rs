@@ -33,11 +33,11 @@ const INDEX_RECORD_BYTES: u64 = 48;
 const SMALL_FRAME_BYTES: usize = 64 << 10;
 /// How often a new leader's recovery of a held frame logs that frame: to adopt it, and to apply it.
 const RECOVERY_COPIES: u64 = 2;
-/// How often a held frame is logged at most.
+/// How often a held frame is logged at most: once when it is proposed, and again by a recovery.
 const HELD_COPIES: u64 = 1 + RECOVERY_COPIES;
 /// A leader proposes a frame only if it has space for this many copies. That is more than a vote needs, so that an
 /// owner with a little less space agrees too.
-const PROPOSED_COPIES: u64 = HELD_COPIES + 1;
+const LEADER_COPIES: u64 = HELD_COPIES + 1;
 
 /// A node's disk in bytes, for monitoring.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -121,7 +121,8 @@ impl Space {
     }
 }
 
-/// Whether a frame is small, or so many copies of it leave `margin` of the `free` bytes.
+/// Whether the disk has space to log a frame `copies` times, and still has `margin` bytes free afterwards. A frame of
+/// up to [`SMALL_FRAME_BYTES`] always fits, as does any frame if the free space is unknown.
 #[inline]
 fn fits(frame_bytes: usize, copies: u64, margin: u64, free: impl FnOnce() -> Option<u64>) -> bool {
     frame_bytes <= SMALL_FRAME_BYTES || free().is_none_or(|free| frame_bytes as u64 * copies + margin <= free)
@@ -246,12 +247,12 @@ impl Replica {
     /// Whether this node, as a leader, has the disk space to propose a frame of this size now.
     #[inline]
     pub fn may_propose(&self, bytes: usize) -> bool {
-        fits(bytes, PROPOSED_COPIES, self.space.margin(), || self.engine.unclaimed_bytes())
+        fits(bytes, LEADER_COPIES, self.space.margin(), || self.engine.unclaimed_bytes())
     }
 
     /// Like [`may_propose`](Self::may_propose), once the compaction under way has ended.
     pub fn may_propose_soon(&self, bytes: usize) -> bool {
-        fits(bytes, PROPOSED_COPIES, self.space.margin(), || self.engine.free_after_compaction())
+        fits(bytes, LEADER_COPIES, self.space.margin(), || self.engine.free_after_compaction())
     }
 
     /// Whether a Paxos proposal would add to the node's memory use for long. A change of an existing key does not,

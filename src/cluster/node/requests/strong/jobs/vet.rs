@@ -115,8 +115,9 @@ impl Job {
         }
     }
 
-    /// Whether the job waits for compaction on a nearly full disk, as most writes of clients do. A retry does not,
-    /// because its receipt may hold a popped element, and a lease would end while its renewal waits.
+    /// Whether the job waits for compaction on a nearly full disk, as most writes of clients do. A call's retry does
+    /// not wait, because its receipt may hold a popped element. Nor does the renewal of a lease, which could end
+    /// meanwhile.
     fn waits_for_compaction(&self) -> bool {
         let renews = |action: &Action| matches!(action, Action::Lease { .. }) && !action.adds_value();
         self.serves_client() && !self.is_read() && !self.work.may_be_applied() && !self.has_action(renews)
@@ -141,8 +142,8 @@ impl Job {
         self.refuse(if is_call { Rejection::Contended } else { Rejection::UnknownKeyspace }, stepped, env);
     }
 
-    /// Refuses a job whose changes do not fit on the disk. A transaction's coordinator would then ask the next owner,
-    /// which starts an election. So if the other owners lack space too, it is told that this leader is busy.
+    /// Refuses a job whose changes do not fit on the disk. After `DiskFull`, a transaction's coordinator asks the next
+    /// owner, which starts an election. So if no majority has space, the coordinator gets `Overloaded` instead.
     pub fn refuse_for_space(&self, stepped: &mut Vec<(StepRequester, StepReply)>, env: &mut Env) {
         let stays = matches!(self.work, Work::Step(_)) && check_room(self.shard, env).is_err();
         self.refuse(
