@@ -17,12 +17,12 @@ use gtstore_protocol::types::{
 use gtstore_protocol::wire::client::Action;
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, LocalRequest, Origin};
 use gtstore_protocol::wire::peer::{Names, WaitNote};
-use gtstore_values::batch::{Held, Setting};
 use gtstore_values::call::Call;
 use gtstore_values::commands::{Stored, View};
 use gtstore_values::events::Classes;
 use gtstore_values::reply::{Fate, Reply};
 use gtstore_values::runs::{Batch, Commands, Draft, Run, Terms, decode_progress};
+use gtstore_values::single_key::{Held, Setting};
 use std::collections::BTreeMap;
 
 pub const ONE: ConnId = ConnId(1);

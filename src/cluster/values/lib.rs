@@ -14,10 +14,9 @@
 //! | [`rdb`] | the format of Redis' snapshots, and of DUMP and RESTORE |
 //! | `expiring` | the value of a hash whose fields expire |
 //! | [`step`] | how much one atomic step may read and write |
-//! | [`batch`] | the commands for one key, as its leader runs them |
+//! | [`single_key`] | the commands for one key, as its leader runs them |
 //! | [`runs`] | the commands of many connections for one group, as its leader runs them |
 
-pub mod batch;
 pub mod call;
 pub mod commands;
 pub mod events;
@@ -33,6 +32,7 @@ pub mod register;
 pub mod reply;
 pub mod runs;
 pub mod scripts;
+pub mod single_key;
 pub mod step;
 pub mod table;
 

@@ -12,10 +12,10 @@ use crate::limits::CALL_BYTES;
 use crate::{Error, may_pass, mismatch};
 use gtstore_protocol::client::Call;
 use gtstore_protocol::types::Term;
-use gtstore_values::batch::{Fetched, Head, Mark, PageCopy, Seen, Ticket};
 use gtstore_values::commands::Stored;
 use gtstore_values::mirror::{Cursor, NumberedPage, Reading};
 use gtstore_values::pages::{PageName, collection_id, with_collection_id};
+use gtstore_values::single_key::{Fetched, Head, Mark, PageCopy, Seen, Ticket};
 use std::collections::VecDeque;
 
 /// Reads collections from an older source, in the form in which a current one returns them. The cursor holds the key's

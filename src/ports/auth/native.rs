@@ -17,7 +17,7 @@ use gtstore_protocol::wire::client::{
     erasure,
 };
 use gtstore_protocol::wire::operator::{OperatorRequest, Trail};
-use gtstore_values::batch::Claim;
+use gtstore_values::single_key::Claim;
 
 const EVERYTHING: [Need<'_>; 2] = [Need::Read(Keys::All), Need::Write(Keys::All)];
 

@@ -15,9 +15,9 @@ use gtstore_protocol::http::Request;
 use gtstore_protocol::text::{bytes_of_json, json_bytes};
 use gtstore_protocol::types::Key;
 use gtstore_protocol::wire::client::{Command, Condition, KeyResult};
-use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::Call as RedisCall;
 use gtstore_values::reply::Reply;
+use gtstore_values::single_key::{Head, decode_replies};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 

@@ -12,7 +12,7 @@ use gtstore_access::Limits;
 use gtstore_access::admin::Change;
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, TransactionCall};
-use gtstore_values::{batch::Head, call::Call};
+use gtstore_values::{call::Call, single_key::Head};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

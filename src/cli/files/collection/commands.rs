@@ -9,10 +9,10 @@ use gtstore_client::{Answer, Call, Command, Condition, Error, ErrorKind, Item, S
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::client::KeyResult;
-use gtstore_values::batch::{EMPTY_KEY, Head, decode_replies};
 use gtstore_values::call::Call as RedisCall;
 use gtstore_values::limits::FIELD_EXPIRY_MS_MAX;
 use gtstore_values::reply::Reply;
+use gtstore_values::single_key::{EMPTY_KEY, Head, decode_replies};
 
 /// How many elements the first read asks for, before anything is known of their size.
 const FIRST_COUNT: usize = 64;

@@ -4,9 +4,9 @@ use super::Channels;
 use crate::env::Env;
 use bytes::Bytes;
 use gtstore_protocol::wire::peer::{Audience, Item, Notify, Publication};
-use gtstore_values::batch::EMPTY_KEY;
 use gtstore_values::events::Classes;
 use gtstore_values::register::is_reserved;
+use gtstore_values::single_key::EMPTY_KEY;
 
 /// The prefix of the names of the keyspaces that hold Redis' numbered databases.
 const NUMBERED: &str = "redis-";

@@ -6,11 +6,11 @@ mod unknown;
 
 pub use unknown::why_left_out;
 
-use super::batch::needs_room;
 use super::commands::{self, View, sort};
 use super::events::Before;
 use super::pages::PageCache;
 use super::reply::Reply;
+use super::single_key::needs_room;
 use super::table::{self, Class, Flags, Keys, Spec};
 use crate::limits::REDIS_CHANGED_BYTES_MAX;
 use bytes::Bytes;

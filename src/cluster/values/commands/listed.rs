@@ -10,9 +10,9 @@
 use super::glob;
 use super::scan::Scan;
 use super::view::View;
-use crate::batch::replies::encode;
-use crate::batch::{EMPTY_KEY, decode_replies};
 use crate::reply::Reply;
+use crate::single_key::replies::encode;
+use crate::single_key::{EMPTY_KEY, decode_replies};
 use crate::table::Database;
 use bytes::Bytes;
 use gtstore_protocol::limits::SECTORS_MAX;

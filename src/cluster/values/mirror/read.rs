@@ -2,10 +2,10 @@
 //! with the pages that have changed since a cursor.
 
 use super::{Cursor, NAMED_PAGES_MAX, NumberedPage, PageChange, Reading};
-use crate::batch::Paging;
 use crate::commands::Stored;
 use crate::limits::{MIRROR_FOLLOWED_PAGES_MIN, MIRROR_READ_BYTES_MAX};
 use crate::pages::{PageName, collection_id, pages_below, pages_below_head};
+use crate::single_key::Paging;
 use std::collections::VecDeque;
 
 /// Collects the pages of one reply. There is always room for at least one page.

@@ -2,9 +2,9 @@
 //! and get a collection id of this cluster.
 
 use super::{Base, NumberedPage, PageDigest, Reply};
-use crate::batch::{Held, Paging};
 use crate::commands::Stored;
 use crate::pages::{PageName, Paged, collection_id, with_collection_id};
+use crate::single_key::{Held, Paging};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::wire::client::Status;
 

@@ -9,12 +9,12 @@
 
 use super::head::{FORMAT, collection_id};
 use super::{Fault, PageCache, PageName, Paged, Patience};
-use crate::batch::Paging;
 use crate::kind::Kind;
 use crate::limits::{
     CONVERTED_BYTES_MAX, FLAT_STRING_PAGES_MAX, PAGES_WRITTEN_BYTES_MAX, STRING_PAGE_BYTES_MIN,
     STRING_PAGE_FACTOR,
 };
+use crate::single_key::Paging;
 use bytes::Bytes;
 use gtstore_protocol::leb128;
 use gtstore_protocol::limits::{LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};

@@ -1,9 +1,9 @@
 //! What each command does to a register's value, version and expiry. Retries are handled by the caller.
 
 use super::{Operation, Register, Rules};
-use crate::batch::{self, Held, Paging, Replies};
 use crate::commands::{Kind, Stored};
 use crate::expiring;
+use crate::single_key::{self, Held, Paging, Replies};
 use bytes::{Bytes, BytesMut};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Stamp, WallMs};
@@ -173,7 +173,7 @@ impl Register {
         rules: &Rules,
         paging: Option<Paging<'_>>,
     ) -> Result<Replies, Status> {
-        let (replies, change) = batch::run(batch, self.held(), rules.setting(writes), paging)?;
+        let (replies, change) = single_key::run(batch, self.held(), rules.setting(writes), paging)?;
         if let Some(stored) = change.filter(|_| writes) {
             // A value that was stored before the size limit was lowered may keep its size, so that its TTL can still
             // change.

@@ -2,9 +2,9 @@
 
 use super::action::Acted;
 use super::{Register, Rules};
-use crate::batch::Paging;
 use crate::commands::Kind;
 use crate::events::Event;
+use crate::single_key::Paging;
 use gtstore_protocol::types::Stamp;
 use gtstore_protocol::wire::client::{Action, Status};
 

@@ -3,8 +3,8 @@
 
 use super::hold::Hold;
 use super::{Kept, Operation, Ran, Receipt, Register, Rules, name_of};
-use crate::batch::Paging;
 use crate::commands::Stored;
+use crate::single_key::Paging;
 use bytes::Bytes;
 use gtstore_protocol::types::Stamp;
 use gtstore_protocol::wire::peer::{Part, Run, StepReply, Trial, Verdict};

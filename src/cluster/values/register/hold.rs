@@ -5,8 +5,8 @@
 //! keyspace's prepared transactions. Both are registers without a value, under keys that clients cannot use.
 
 use super::{Register, Rules};
-use crate::batch::Paging;
 use crate::limits::ABORTED_RUNS_MAX;
+use crate::single_key::Paging;
 use bytes::Bytes;
 use gtstore_protocol::limits::STORED_VALUE_BYTES_MAX;
 use gtstore_protocol::types::{Stamp, WallMs};

@@ -4,7 +4,7 @@
 use super::action::Acted;
 use super::hold::{Hold, Holder, Lock};
 use super::{ClusterTime, Register, Rules};
-use crate::batch::Paging;
+use crate::single_key::Paging;
 use bytes::Bytes;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::mutant::Mutant;

@@ -2,10 +2,10 @@
 //! (`docs/design/mirror.md`). `values::mirror` handles the pages of large collections.
 
 use super::{Register, Rules};
-use crate::batch::{Paging, Replies};
 use crate::commands::{Kind, Stored};
 use crate::mirror::{self, Base, NumberedPage, Order, Receipt, Reply};
 use crate::pages::{collection_id, with_collection_id};
+use crate::single_key::{Paging, Replies};
 use bytes::Bytes;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::mutant::Mutant;

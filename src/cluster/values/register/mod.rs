@@ -3,7 +3,7 @@
 //! | file | owns |
 //! |---|---|
 //! | this one | applying a command exactly once |
-//! | `action` | what each command does to the value. `values::batch` runs those of Redis |
+//! | `action` | what each command does to the value. `values::single_key` runs those of Redis |
 //! | `string` | reading the value as a string, which may be in pages |
 //! | `mirrored` | what a mirror's order does to it |
 //! | `events` | what keyspace notifications say of those |
@@ -38,9 +38,9 @@ pub use lease::LeaderClock;
 pub use replies::{is_reply_key, reply_key};
 pub use results::{choose, results};
 
-use crate::batch::{Paging, Setting};
 use crate::commands::Kind;
 use crate::limits::{PAGES_REAPED_EVERY_MS, RECEIPTS_MAX, STRONG_STAMP_AHEAD_MS};
+use crate::single_key::{Paging, Setting};
 use crate::step::StepLimits;
 use action::Applied;
 use bytes::Bytes;

@@ -4,9 +4,9 @@
 //! If a page is not in memory, these methods fail, and the leader discards the result and runs the request again.
 
 use super::Register;
-use crate::batch::Paging;
 use crate::commands::{Kind, Stored};
 use crate::pages::{Fault, string_length, string_start};
+use crate::single_key::Paging;
 use bytes::Bytes;
 use gtstore_protocol::wire::client::Status;
 

@@ -1,8 +1,8 @@
 //! What commands do to a register, and that none is applied twice.
 
 use super::*;
-use crate::batch::Head;
 use crate::call::Call;
+use crate::single_key::Head;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::quorum::Majority;
 use gtstore_protocol::ring::Slot;
@@ -86,18 +86,18 @@ fn a_lifetime_keeps_the_version_outlasts_an_increment_and_never_ends_early() {
 
 #[test]
 fn a_hash_ends_with_its_last_field_and_remembers_the_expiry_of_its_key() {
-    use crate::{batch, call::Call, reply::Reply};
+    use crate::{call::Call, reply::Reply, single_key};
     let (mut register, rules) = (Register::default(), Rules { redis_bytes_max: 100, ..at(0) });
     // Returns the key's PTTL, and the TTL of its register.
     let mut after = |line: &str, native: Option<Action>| {
         let call =
             |line: &str| Call::parse(line.split(' ').map(|it| it.to_owned().into()).collect()).unwrap();
-        let redis = |line| batch::Head::default().run_all(&[call(line)], 1);
+        let redis = |line| single_key::Head::default().run_all(&[call(line)], 1);
         let [_, ran] = [native.unwrap_or_else(|| redis(line)), redis("PTTL h")].map(|action| {
             register.run(&operation((9, register.changed.0), 0, Condition::Always, action), &rules, None)
         });
         let Ran::Replied { replies, .. } = ran else { panic!("{ran:?}") };
-        let Some(Reply::Integer(left_ms)) = batch::decode_replies(replies).next() else { panic!() };
+        let Some(Reply::Integer(left_ms)) = single_key::decode_replies(replies).next() else { panic!() };
         (left_ms, register.expiry.map(|at| at.0 - rules.time.latest.0))
     };
     assert_eq!(after("HSETEX h PX 100 FIELDS 1 a 1", None), (-1, Some(100)));

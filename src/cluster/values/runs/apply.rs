@@ -10,8 +10,6 @@ use super::others::{Joined, Lent, Others, Outside};
 use super::pop::Pop;
 use super::progress::Collector;
 use super::scatter::versions;
-use crate::batch::replies::{LOST, TOO_LARGE, encode, encode_array, encode_bulk};
-use crate::batch::{Held, Replies, Reprieve, Setting};
 use crate::call::Call;
 use crate::commands::{
     KEYSPACE_FULL, Kind, Lack, Listings, Stored, TOO_MANY_PAGES, TOO_MUCH_WRITTEN, View, add_integers,
@@ -25,6 +23,8 @@ use crate::limits::{
 use crate::pages::{PageCache, whole_string};
 use crate::reply::Reply;
 use crate::scripts::{Digest, NO_SCRIPT};
+use crate::single_key::replies::{LOST, TOO_LARGE, encode, encode_array, encode_bulk};
+use crate::single_key::{Held, Replies, Reprieve, Setting};
 use crate::step::StepLimits;
 use bytes::BytesMut;
 use gtstore_protocol::limits::REDIS_BATCH_STEPS;

@@ -2,10 +2,10 @@
 //! consecutive commands whose keys have one leader, and copied into batches for that leader.
 
 use super::{KeyAccess, Verb, is_plain_key};
-use crate::batch::{Mark, needs_room};
 use crate::call::{Access, Call};
 use crate::commands::Listings;
 use crate::limits::{REDIS_BATCH_KEYS, REDIS_BATCH_RUNS_MAX, REDIS_LARGE_SET_BYTES};
+use crate::single_key::{Mark, needs_room};
 use crate::table::Flags;
 use bytes::Bytes;
 use gtstore_protocol::limits::{LARGE_VALUE_BYTES_MAX, REDIS_BATCH_BYTES, REDIS_TRANSACTION_KEYS_MAX};

@@ -2,9 +2,9 @@
 
 use super::pop::Pop;
 use super::{Verb, is_plain_key};
-use crate::batch::Mark;
 use crate::call::{Access, Call};
 use crate::limits::REDIS_BATCH_RUNS_MAX;
+use crate::single_key::Mark;
 use crate::table::{Class, Flags};
 use bytes::Bytes;
 use gtstore_protocol::limits::{LARGE_COMMAND_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX};

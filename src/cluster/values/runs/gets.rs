@@ -4,10 +4,10 @@
 use super::Verb;
 use super::decode::{Batch, BatchKey, What};
 use super::progress::Collector;
-use crate::batch::Setting;
-use crate::batch::replies::{encode, encode_bulk};
 use crate::limits::REDIS_RUNS_BYTES;
 use crate::reply::Reply;
+use crate::single_key::Setting;
+use crate::single_key::replies::{encode, encode_bulk};
 use bytes::Bytes;
 
 /// The replies to a batch of GETs, which are added in the order of [`Batch::gets`].

@@ -1,9 +1,9 @@
 //! The keys that a batch's commands use without naming them. They are appended to the batch's own keys.
 
 use super::decode::Batch;
-use crate::batch::{Held, Reprieve};
 use crate::commands::{Lack, Lister, Listings, Stored, Surroundings};
 use crate::scripts::Interpreter;
+use crate::single_key::{Held, Reprieve};
 use bytes::Bytes;
 use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::peer::Publication;

@@ -10,12 +10,12 @@
 //! is not kept.
 
 use super::decode::Batch;
-use crate::batch::replies::{LOST, encode, take_number};
-use crate::batch::{Replies, Setting};
 use crate::limits::{
     REDIS_BATCH_RUNS_MAX, REDIS_KEPT_REPLY_BYTES_MAX, REDIS_RECEIPT_BYTES, REDIS_RECEIPT_BYTES_MAX,
 };
 use crate::reply::Reply;
+use crate::single_key::replies::{LOST, encode, take_number};
+use crate::single_key::{Replies, Setting};
 use bytes::Bytes;
 use gtstore_protocol::leb128;
 use gtstore_protocol::mutant::{Mutant, Planted};
@@ -28,7 +28,7 @@ const ROW_BYTES_MAX: usize = 5;
 pub struct Progress {
     /// How many of the run's commands have run. The others have had no effect.
     pub count: usize,
-    /// The replies to the commands that have run, for [`decode_replies`](crate::batch::decode_replies).
+    /// The replies to the commands that have run, for [`decode_replies`](crate::single_key::decode_replies).
     ///
     /// If `count` is 0 because a MULTI or a command on several keys has exceeded a limit, this has that limit's error.
     /// If `count` is 0 and `is_barred` is false, any bytes here ask for the texts of the next command's scripts.

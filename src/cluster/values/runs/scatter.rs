@@ -10,9 +10,9 @@
 //! round, and needs no check.
 
 use super::{Commands, Terms};
-use crate::batch::{Held, take_reply};
 use crate::expiring::is_expiring;
 use crate::reply::{Fate, Reply};
+use crate::single_key::{Held, take_reply};
 use bytes::Bytes;
 use gtstore_protocol::types::SectorId;
 
@@ -167,10 +167,10 @@ pub(super) fn versions<'a>(keys: impl Iterator<Item = &'a Held>) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{Setting, decode_replies};
     use crate::call::Call;
     use crate::commands::{Kind, Stored};
     use crate::runs::{Batch, BatchKey, Draft, Progress, decode_progress};
+    use crate::single_key::{Setting, decode_replies};
     use gtstore_protocol::mutant::Planted;
     use gtstore_protocol::ring::hash_slot;
     use gtstore_protocol::types::WallMs;

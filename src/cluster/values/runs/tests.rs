@@ -2,13 +2,13 @@
 //! bytes as input.
 
 use super::*;
-use crate::batch::replies::REPLY_LOST;
-use crate::batch::{Held, Mark, Setting, decode_replies};
 use crate::call::Call;
 use crate::commands::{Kind, Stored, View};
 use crate::limits::REDIS_RECEIPT_BYTES_MAX;
 use crate::register::{is_reserved, transaction_of};
 use crate::reply::Reply;
+use crate::single_key::replies::REPLY_LOST;
+use crate::single_key::{Held, Mark, Setting, decode_replies};
 use bytes::Bytes;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::sector_of;

@@ -2,12 +2,12 @@
 
 use super::Grants;
 use super::convert::{Protocol, to_lua, to_word};
-use crate::batch::needs_room;
 use crate::call::{Access, Call};
 use crate::commands::{View, integer, wait};
 use crate::limits::{REDIS_SCRIPT_CALL_BYTES_MAX, REDIS_SCRIPT_PUBLISHED_BYTES_MAX, REDIS_SCRIPT_STEPS_MAX};
 use crate::pages::PageCache;
 use crate::reply::Reply;
+use crate::single_key::needs_room;
 use crate::table::{self, Class, Database, Flags, Own, PubSub};
 use bytes::Bytes;
 use gtstore_access::{Need, Refusal};

@@ -1,10 +1,10 @@
 //! Tests of Lua scripts for what cannot be compared with a real Redis: batches, limits, and the rights of callers.
 
 use super::*;
-use crate::batch::{Held, Setting, decode_replies};
 use crate::commands::{Kind, Stored};
 use crate::limits::{REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPTS_BYTES};
 use crate::runs::{Batch, Commands, Draft, Outside, Progress, Terms, decode_progress};
+use crate::single_key::{Held, Setting, decode_replies};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{Instant, SectorId, WallMs};

@@ -29,9 +29,9 @@ use gtstore_node::limits::CLAIM_MS;
 use gtstore_protocol::limits::{REDIS_RETRY_MS, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::wire::client::Rejection;
-use gtstore_values::batch::{Fetched, Head, Ticket, with_events};
 use gtstore_values::commands::Lack;
 use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::single_key::{Fetched, Head, Ticket, with_events};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
@@ -186,7 +186,7 @@ impl Across {
                 self.stage = Stage::Releasing(replies);
                 let release = || Head::default().commit(self.priority, None, Vec::new(), false);
                 Ok(Next::Fetch(
-                    names.iter().map(|name| Ask::batch(&name.database, &name.key, release())).collect(),
+                    names.iter().map(|name| Ask::single_key(&name.database, &name.key, release())).collect(),
                 ))
             }
             Stage::Committing { replies, names } => {
@@ -243,7 +243,10 @@ impl Across {
         let guards = self.works[0].guards();
         let ask = |Wanted { name, pages }| {
             let head = Head { guard: guards.get(&name).copied(), ..Head::default() };
-            (Ask::batch(&name.database, &name.key, head.fetch(self.priority, self.claim_ms, pages)), name)
+            (
+                Ask::single_key(&name.database, &name.key, head.fetch(self.priority, self.claim_ms, pages)),
+                name,
+            )
         };
         let (asks, names) = wanted.into_iter().map(ask).unzip();
         self.stage = Stage::Fetching(names);
@@ -386,7 +389,11 @@ impl Across {
         let ask = |(name, mark): (Name, _)| {
             let head = Head { guard: Some(*watched.get(&name).unwrap_or(&mark)), ..Head::default() };
             (
-                Ask::batch(&name.database, &name.key, head.fetch(self.priority, self.claim_ms, Vec::new())),
+                Ask::single_key(
+                    &name.database,
+                    &name.key,
+                    head.fetch(self.priority, self.claim_ms, Vec::new()),
+                ),
                 name,
             )
         };

@@ -12,8 +12,8 @@ use gtstore_protocol::wire::client::{
 };
 use gtstore_protocol::wire::local::{Flushed, KeyPage};
 use gtstore_protocol::wire::peer::Position;
-use gtstore_values::batch::{EMPTY_KEY, Seen};
 use gtstore_values::reply::Reply;
+use gtstore_values::single_key::{EMPTY_KEY, Seen};
 
 #[derive(Debug)]
 pub(super) struct Ask {
@@ -97,13 +97,13 @@ impl Ask {
         Self::new(database, key, What::Put { content, context: None, ttl_ms: None })
     }
 
-    pub(super) fn batch(database: &Database, key: &Key, action: Action) -> Self {
+    pub(super) fn single_key(database: &Database, key: &Key, action: Action) -> Self {
         let (writes, encoded) = (!action.is_read(), Command::new(Condition::Always, action).encoded());
         Self::new(database, key, What::Command { encoded, writes, others: Vec::new() })
     }
 
-    /// Like [`Ask::batch`], for an internal key: the one to which several clients' commands for a leader are addressed,
-    /// or one that stores a script.
+    /// Like [`Ask::single_key`], for an internal key: the one to which several clients' commands for a leader are
+    /// addressed, or one that stores a script.
     pub(super) fn reserved(database: &Database, key: &Key, action: Action) -> Self {
         let (writes, encoded) = (!action.is_read(), Command::new(Condition::Always, action).encoded());
         Self::new(database, key, What::Reserved { encoded, writes })
@@ -120,7 +120,7 @@ impl Ask {
         }
         let first = batches.next().ok_or(Rejection::EmptyKey)?;
         if batches.len() == 0 {
-            return Ok(Self::batch(first.database, first.key, first.action));
+            return Ok(Self::single_key(first.database, first.key, first.action));
         }
         let database = first.database;
         let mut others = Vec::new();
@@ -171,7 +171,7 @@ impl Ask {
 }
 
 impl Answer {
-    /// Reads the answer to [`Ask::batch`] or [`Ask::atomic`].
+    /// Reads the answer to [`Ask::single_key`] or [`Ask::atomic`].
     pub(super) fn ran(self) -> Result<Ran, Rejection> {
         let Answer::Data(result) = self else { return Err(Rejection::BadCommand) };
         match KeyResult::of(&result) {

@@ -5,9 +5,9 @@
 
 use gtstore_protocol::limits::REDIS_TRANSACTION_KEYS_MAX;
 use gtstore_protocol::wire::client::Rejection;
-pub(super) use gtstore_values::batch::REPLY_LOST;
 use gtstore_values::commands::KEYSPACE_FULL;
 use gtstore_values::reply::{Fate, Reply};
+pub(super) use gtstore_values::single_key::REPLY_LOST;
 
 /// The error for an answer that does not fit this node's request.
 pub(super) const UNEXPECTED: Reply =
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn an_error_that_leaves_the_outcome_open_has_the_code_for_that() {
-        let unreadable = gtstore_values::batch::decode_replies(b"\xf0"[..].into()).next().unwrap();
+        let unreadable = gtstore_values::single_key::decode_replies(b"\xf0"[..].into()).next().unwrap();
         let partly = partly_done(Rejection::NoQuorum);
         for reply in [REPLY_LOST, UNEXPECTED, refusal(Rejection::Unconfirmed), partly, unreadable] {
             let Reply::Error(error) = reply else { panic!("{reply:?}") };

@@ -8,11 +8,11 @@ use gtstore_protocol::ring::{Durability, Placement, Table};
 use gtstore_protocol::types::{ClientId, ConnId, KeyspaceId, NodeId, Now, WallMs};
 use gtstore_protocol::wire::hello::Server;
 use gtstore_values::DATABASE_NAMES;
-use gtstore_values::batch::{Mark, take_reply};
 use gtstore_values::call::Call;
 use gtstore_values::reply::Reply;
 use gtstore_values::runs::Commands;
 use gtstore_values::scripts::{Digest, Script};
+use gtstore_values::single_key::{Mark, take_reply};
 use std::sync::Arc;
 
 /// How many numbered databases there are, as in Redis.

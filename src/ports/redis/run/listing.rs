@@ -20,10 +20,10 @@ use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{DataResult, Rejection};
 use gtstore_protocol::wire::local::{Flushed, KeyPage, ListedKey};
 use gtstore_protocol::wire::peer::Position;
-use gtstore_values::batch::Head;
 use gtstore_values::commands::scan::Scan;
 use gtstore_values::commands::{Kind, Lack, glob, reply_too_large};
 use gtstore_values::reply::Reply;
+use gtstore_values::single_key::Head;
 use gtstore_values::table::Database as Whole;
 
 /// RANDOMKEY chooses among this many keys that follow a random position.
@@ -262,7 +262,7 @@ impl Listing {
         }
         let check = |key| match cx.local.is_eventual(&self.database) {
             true => Ask::new(&self.database, key, What::Get { is_of_one_copy: false }),
-            false => Ask::batch(&self.database, key, Head::default().look()),
+            false => Ask::single_key(&self.database, key, Head::default().look()),
         };
         let checks = unsure.iter().map(check).collect();
         self.stage = Stage::Checking(unsure);

@@ -9,9 +9,9 @@ use super::errors::UNEXPECTED;
 use super::io::Database;
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{DataResult, KeyResult};
-use gtstore_values::batch::{Head, take_reply};
 use gtstore_values::reply::Reply;
 use gtstore_values::runs::{Commands, is_about_size};
+use gtstore_values::single_key::{Head, take_reply};
 use gtstore_values::table::Flags;
 use std::slice;
 
@@ -26,7 +26,7 @@ pub(super) fn ask(database: &Database, commands: &Commands, seed: u64, knows_tim
         _ if !knows_time => return None,
         _ => {
             let action = Head { time: None, seed, guard: None }.run_all(slice::from_ref(&call), 1);
-            Ask::batch(database, call.keys().next()?, action)
+            Ask::single_key(database, call.keys().next()?, action)
         }
     })
 }

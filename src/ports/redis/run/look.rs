@@ -8,9 +8,9 @@ use super::pop::check;
 use super::task::{Answers, Next, Task, TaskContext};
 use super::work::Work;
 use bytes::Bytes;
-use gtstore_values::batch::Head;
 use gtstore_values::call::Call;
 use gtstore_values::reply::Reply;
+use gtstore_values::single_key::Head;
 
 #[derive(Debug)]
 pub(super) struct Look {
@@ -30,7 +30,7 @@ impl Task for Look {
             }
             // No single leader could answer the EXISTS. Read each key separately, since the reads need not be atomic.
             [Answer::Run(None)] => {
-                let look = |key| Ask::batch(database, key, Head::default().look());
+                let look = |key| Ask::single_key(database, key, Head::default().look());
                 return Ok(Next::Ask(call.sources().map(look).collect()));
             }
             [Answer::Run(Some(Reply::Integer(count)))] => *count > 0,

@@ -20,9 +20,9 @@ use bytes::Bytes;
 use gtstore_protocol::limits::{REDIS_RETRY_MS, REDIS_TRIAL_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::types::Key;
 use gtstore_protocol::wire::client::Rejection;
-use gtstore_values::batch::{Head, Mark, decode_replies, sharers};
 use gtstore_values::call::Call;
 use gtstore_values::reply::Reply;
+use gtstore_values::single_key::{Head, Mark, decode_replies, sharers};
 use gtstore_values::table::{Flags, Keys};
 use std::collections::BTreeMap;
 
@@ -160,7 +160,7 @@ impl Multi {
                 Err(reason) => return Err(refusal(reason)),
             }
         } else {
-            Next::Fetch(batches.map(|it| Ask::batch(it.database, it.key, it.action)).collect())
+            Next::Fetch(batches.map(|it| Ask::single_key(it.database, it.key, it.action)).collect())
         };
         self.stage = Stage::Sent { placements, way };
         Ok(next)

@@ -18,11 +18,11 @@ use super::task::{Answers, Next, Task, TaskContext};
 use super::work::{Work, only_key};
 use gtstore_protocol::limits::REDIS_RETRY_MS;
 use gtstore_protocol::types::Key;
-use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::Call;
 use gtstore_values::commands::reply_too_large;
 use gtstore_values::reply::Reply;
 use gtstore_values::runs::Commands;
+use gtstore_values::single_key::{Head, decode_replies};
 use gtstore_values::table::Keys;
 use std::collections::BTreeSet;
 
@@ -100,7 +100,8 @@ impl Pop {
     fn look(&mut self) -> Next {
         let mut known = BTreeSet::new();
         let keys: Vec<Key> = self.call.keys().filter(|&key| known.insert(key)).cloned().collect();
-        let looks = keys.iter().map(|key| Ask::batch(&self.database, key, Head::default().look())).collect();
+        let looks =
+            keys.iter().map(|key| Ask::single_key(&self.database, key, Head::default().look())).collect();
         self.stage = Stage::Looking(keys);
         Next::Ask(looks)
     }

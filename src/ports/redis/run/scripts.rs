@@ -12,10 +12,10 @@ use super::task::{Answers, Next, Task, TaskContext};
 use bytes::Bytes;
 use gtstore_access::{Caller, Keys, Need, Role};
 use gtstore_protocol::types::Key;
-use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::Call;
 use gtstore_values::reply::{Fate, Reply};
 use gtstore_values::scripts::{Digest, Script, index_key};
+use gtstore_values::single_key::{Head, decode_replies};
 
 #[derive(Debug)]
 pub(super) struct Scripts {

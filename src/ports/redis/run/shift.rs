@@ -16,9 +16,9 @@ use super::work::Work;
 use bytes::Bytes;
 use gtstore_protocol::limits::REDIS_RETRY_MS;
 use gtstore_protocol::wire::client::Action;
-use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::Call;
 use gtstore_values::reply::Reply;
+use gtstore_values::single_key::{Head, decode_replies};
 use gtstore_values::table::Flags;
 
 #[derive(Debug)]
@@ -92,7 +92,7 @@ impl Shift {
         let (source, index) = (&self.call.args[1], if self.pops_left() { "0" } else { "-1" });
         let peek = Call::parse(vec!["lindex".into(), source.clone(), index.into()])?;
         self.stage = Stage::Reading;
-        Ok(Next::Ask(vec![Ask::batch(&self.database, source, Head::default().run_all(&[peek], 1))]))
+        Ok(Next::Ask(vec![Ask::single_key(&self.database, source, Head::default().run_all(&[peek], 1))]))
     }
 
     fn commit(&mut self, element: Bytes, cx: &TaskContext<'_>) -> Result<Next, Reply> {
@@ -125,7 +125,7 @@ impl Shift {
         let target = &self.call.args[2];
         let length = Call::parse(vec!["llen".into(), target.clone()])?;
         self.stage = Stage::Checking;
-        Ok(Next::Ask(vec![Ask::batch(&self.database, target, Head::default().run_all(&[length], 1))]))
+        Ok(Next::Ask(vec![Ask::single_key(&self.database, target, Head::default().run_all(&[length], 1))]))
     }
 
     /// Hands the move to [`Across`], because the target has refused the element, or the element is too long to be sent

@@ -13,9 +13,9 @@ use super::task::{Answers, Next, Task, TaskContext};
 use super::work::{Work, only_key};
 use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
 use gtstore_protocol::types::Key;
-use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::{Access, Call};
 use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::single_key::{Head, decode_replies};
 use gtstore_values::table::Keys;
 
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl Task for GroupRead {
             };
             let asks = probes
                 .into_iter()
-                .map(|(key, it)| Ask::batch(&self.database, &key, Head::default().run_all(&[it], 1)));
+                .map(|(key, it)| Ask::single_key(&self.database, &key, Head::default().run_all(&[it], 1)));
             return Ok(Next::Fetch(asks.collect()));
         }
         for answer in answers {
@@ -89,7 +89,7 @@ impl Task for StreamByStream {
         }
         Ok(match self.unasked.next().filter(|_| self.bytes < cx.cap(REDIS_REPLY_BYTES_MAX) / 2) {
             Some((key, call)) => {
-                Next::Fetch(vec![Ask::batch(&self.database, &key, Head::default().run_all(&[call], 1))])
+                Next::Fetch(vec![Ask::single_key(&self.database, &key, Head::default().run_all(&[call], 1))])
             }
             None => Next::Done(self.take_entries().unwrap_or(Reply::NilArray)),
         })

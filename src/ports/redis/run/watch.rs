@@ -5,10 +5,10 @@ use super::errors::{UNEXPECTED, needs_strong, refusal};
 use super::io::{Database, Watched};
 use super::task::{Answers, Next, Task, TaskContext};
 use gtstore_protocol::types::{Key, KeyspaceId};
-use gtstore_values::batch::Head;
 use gtstore_values::call::Call;
 use gtstore_values::commands::wait;
 use gtstore_values::reply::Reply;
+use gtstore_values::single_key::Head;
 
 /// The task for WATCH.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl Task for WatchKeys {
         }
         self.keyspace = self.keyspace.or(cx.local.keyspace_of(&self.database));
         if !std::mem::replace(&mut self.is_sent, true) {
-            let look = |key| Ask::batch(&self.database, key, Head::default().look());
+            let look = |key| Ask::single_key(&self.database, key, Head::default().look());
             return Ok(Next::Ask(self.keys.iter().map(look).collect()));
         }
         let watched = self.keys.iter().zip(answers.map_err(refusal)?).map(|(key, answer)| {

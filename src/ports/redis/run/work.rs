@@ -7,11 +7,11 @@ use super::task::{Next, TaskContext};
 use crate::limits::REDIS_PAUSE_MS_MAX;
 use gtstore_protocol::limits::{REDIS_REPLY_BYTES_MAX, REDIS_RETRY_MS};
 use gtstore_protocol::types::Key;
-use gtstore_values::batch::Mark;
 use gtstore_values::call::{Access, Call};
 use gtstore_values::commands::reply_too_large;
 use gtstore_values::reply::Reply;
 use gtstore_values::runs::Commands;
+use gtstore_values::single_key::Mark;
 use gtstore_values::table::Flags;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -18,11 +18,11 @@ use gtstore_protocol::version::Context;
 use gtstore_protocol::wire::client::{
     Action, Command, Condition, Effect, KeyResult, Op, Status, Transaction,
 };
-use gtstore_values::batch::{self, Head, Held, Paging, Setting, decode_replies};
 use gtstore_values::call::Call as RedisCall;
 use gtstore_values::commands::{Kind, Stored};
 use gtstore_values::pages::{Page, PageCache, Pages};
 use gtstore_values::reply::Reply;
+use gtstore_values::single_key::{self, Head, Held, Paging, Setting, decode_replies};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub(super) const CARTS: &str = "carts";
@@ -259,7 +259,7 @@ fn saved_list(state: &State, key: &str) -> Option<Reply> {
         planted: Planted::NONE,
     };
     let page_cache = PageCache::new(&pages);
-    let (replies, _) = batch::run(
+    let (replies, _) = single_key::run(
         &batch,
         Held { stored, version: 0 },
         setting,

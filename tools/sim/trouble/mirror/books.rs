@@ -12,9 +12,9 @@ use gtstore_protocol::client::{Answer, Call, Item, Outcome};
 use gtstore_protocol::text::utc;
 use gtstore_protocol::version::Context;
 use gtstore_protocol::wire::client::{Action, Command, Condition, KeyResult, Status};
-use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::Call as RedisCall;
 use gtstore_values::reply::Reply;
+use gtstore_values::single_key::{Head, decode_replies};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const HASH: &str = "hash";

@@ -7,8 +7,8 @@ use crate::tests::{options, terms};
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::KeyResult;
-use gtstore_values::batch::Head;
 use gtstore_values::call::Call;
+use gtstore_values::single_key::Head;
 
 const BUDGET: Budget = Budget { bytes: 128 << 20 };
 /// One percent of the memory budget without its reserve. The thresholds of memory pressure refer to that amount.

@@ -16,12 +16,12 @@ use gtstore_protocol::ring::{Edit, KeyspaceLimits, Level};
 use gtstore_protocol::types::{Key, NodeId, SectorId, WallMs};
 use gtstore_protocol::wire::client::erasure::{Ask, Part, State};
 use gtstore_protocol::wire::client::{ClientReply, KeyResult, Op, TransactionCall, Write};
-use gtstore_values::batch::{Head, decode_replies};
 use gtstore_values::call::Call;
 use gtstore_values::limits::REDIS_RECEIPT_BYTES_MAX;
 use gtstore_values::register::is_reply_key;
 use gtstore_values::reply::Reply;
 use gtstore_values::runs::{Commands, Draft, Terms, address, decode_progress};
+use gtstore_values::single_key::{Head, decode_replies};
 
 const LONG: usize = 3 * REDIS_RECEIPT_BYTES_MAX;
 

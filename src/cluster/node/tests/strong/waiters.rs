@@ -6,8 +6,8 @@ use crate::io::Input;
 use gtstore_protocol::types::KeyspaceId;
 use gtstore_protocol::wire::local::LocalRequest;
 use gtstore_protocol::wire::peer::{Awaited, WaitNote};
-use gtstore_values::batch::Head;
 use gtstore_values::call::Call;
+use gtstore_values::single_key::Head;
 
 fn redis(line: &str) -> Action {
     let call = Call::parse(line.split(' ').map(|word| word.to_owned().into()).collect()).unwrap();

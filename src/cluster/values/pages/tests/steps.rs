@@ -2,10 +2,10 @@
 //! key.
 
 use super::*;
-use crate::batch::replies::TOO_LARGE;
-use crate::batch::{self, Head, Held, Paging, Setting, decode_replies, sharers};
 use crate::commands::TOO_MANY_PAGES;
 use crate::runs::{Batch, Commands, Draft, Terms, decode_progress};
+use crate::single_key::replies::TOO_LARGE;
+use crate::single_key::{self, Head, Held, Paging, Setting, decode_replies, sharers};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::types::{SectorId, WallMs};
 use gtstore_protocol::wire::client::{Action, Status};
@@ -64,7 +64,7 @@ impl Shard {
         let Action::Redis { batch, .. } = Head::default().run_all(calls, sharers) else { panic!() };
         let (key, page_cache) = (&calls[0].args[1], PageCache::new(self));
         let (replies, change) =
-            batch::run(&batch, self.held(key), SETTING, Some(Paging { key, page_cache: &page_cache }))?;
+            single_key::run(&batch, self.held(key), SETTING, Some(Paging { key, page_cache: &page_cache }))?;
         Ok(Step {
             replies: decode_replies(replies.all).collect(),
             is_barred: false,

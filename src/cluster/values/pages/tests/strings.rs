@@ -1,9 +1,9 @@
 //! Strings in pages answer as flat ones do, cost what a command touches, and are the same bytes for native requests.
 
 use super::*;
-use crate::batch::{Head, Paging};
 use crate::kind::Kind;
 use crate::register::{ClusterTime, LeaderClock, Operation, Ran, Register, Rules};
+use crate::single_key::{Head, Paging};
 use gtstore_protocol::limits::LARGE_VALUE_BYTES_MAX;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::Level;

@@ -19,10 +19,10 @@ use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::types::{ConnId, Epoch, Instant, RequestId};
 use gtstore_protocol::wire::local::{self, LocalRequest};
 use gtstore_protocol::wire::peer::Names;
-use gtstore_values::batch::EMPTY_KEY;
 use gtstore_values::call::Call;
 use gtstore_values::reply::Reply;
 use gtstore_values::runs::Commands;
+use gtstore_values::single_key::EMPTY_KEY;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

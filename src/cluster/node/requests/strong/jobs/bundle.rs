@@ -12,8 +12,8 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ClientId, OpId};
 use gtstore_protocol::wire::client::bundle::Fate;
 use gtstore_protocol::wire::client::{Action, Status};
-use gtstore_values::batch::Paging;
 use gtstore_values::register::{Operation, Ran, Rules};
+use gtstore_values::single_key::Paging;
 
 impl Leader {
     pub fn run_bundle(&mut self, job: &mut Job, rules: &Rules, env: &mut Env) -> RunResult {

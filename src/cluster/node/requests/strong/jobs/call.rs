@@ -22,12 +22,12 @@ use gtstore_protocol::wire::client::{
     RequestRef, Status, Terms, TransactionId, Version, Write,
 };
 use gtstore_protocol::wire::peer::PeerReply;
-use gtstore_values::batch::Paging;
 use gtstore_values::commands::Kind;
 use gtstore_values::pages::{PageCache, PageName};
 use gtstore_values::register::{Holder, Operation, Ran, Register, Rules, is_reserved};
 use gtstore_values::runs::{Batch, is_address};
 use gtstore_values::scripts::is_script_key;
+use gtstore_values::single_key::Paging;
 
 /// Copies keys and small values into shared blocks, which saves two allocations for each.
 #[derive(Debug, Default)]

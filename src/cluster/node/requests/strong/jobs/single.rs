@@ -21,8 +21,8 @@ use crate::requests::strong::redis::replies::OnKey;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::Term;
 use gtstore_protocol::wire::peer::Step;
-use gtstore_values::batch::Paging;
 use gtstore_values::register::{Holder, Register, Rules};
+use gtstore_values::single_key::Paging;
 use smallvec::smallvec;
 
 /// Where the register on which a job runs has come from.

@@ -17,8 +17,8 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ConnId, Instant, KeyspaceId, Shard, Stamp};
 use gtstore_protocol::wire::client::{Action, Rejection};
 use gtstore_protocol::wire::peer::{Address, PartOp, Plan, Run, Step, StepId, StepReply, StepRequest};
-use gtstore_values::batch::Paging;
 use gtstore_values::register::{Holder, Lock, Register, Rules, is_reserved};
+use gtstore_values::single_key::Paging;
 
 /// Who awaits the reply to a step.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]

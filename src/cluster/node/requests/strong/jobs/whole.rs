@@ -8,9 +8,9 @@ use super::leader::{Leader, Needs, RunResult, wait_for_time};
 use crate::env::Env;
 use gtstore_protocol::wire::client::TransactionReply;
 use gtstore_protocol::wire::peer::{PartOp, Plan, Run, Step, StepReply, Trial, Verdict};
-use gtstore_values::batch::Paging;
 use gtstore_values::pages::PageCache;
 use gtstore_values::register::{Rules, choose, results};
+use gtstore_values::single_key::Paging;
 use std::sync::Arc;
 
 impl Leader {

@@ -12,7 +12,7 @@ use crate::requests::strong::jobs::leader::Leader;
 use gtstore_engine::HashedKey;
 use gtstore_protocol::types::{Instant, KeyspaceId};
 use gtstore_protocol::wire::peer::{PartOp, Step};
-use gtstore_values::batch::{Claim, Ticket};
+use gtstore_values::single_key::{Claim, Ticket};
 use std::collections::BTreeMap;
 
 /// A keyspace, and the hash of a key.
