@@ -1,4 +1,4 @@
-//! Lists the web console's files, for `gateway/ui.rs` to embed.
+//! Lists the web console's files, for `gateway/ui.rs` to embed, and passes on the optimisation level.
 
 #![allow(clippy::disallowed_methods, reason = "a build script is no part of the pure crate")]
 
@@ -10,6 +10,9 @@ const ROOT: &str = "gateway/ui/";
 fn main() -> io::Result<()> {
     // Cargo watches everything below a directory, so it also notices a new file.
     println!("cargo::rerun-if-changed={ROOT}");
+    // Cargo gives the level only to build scripts. `IS_OPTIMISED` in `lib.rs` reads it.
+    let level = env::var("OPT_LEVEL").map_err(io::Error::other)?;
+    println!("cargo::rustc-env=GTSTORE_OPT_LEVEL={level}");
     let mut rows = Vec::new();
     list("", &mut rows)?;
     // The order of a directory's entries differs between machines. Sorting keeps the build reproducible.

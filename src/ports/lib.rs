@@ -20,3 +20,9 @@ mod local;
 pub mod redis;
 pub mod service;
 pub mod watch;
+
+/// Whether the servers' code was compiled with optimisation. `gtstore dev` and `gtstore-load` say so if it was not.
+///
+/// This crate stands for the whole build, because requests pass through it. A profile may set a lower level for crates
+/// that no request passes through, and debug assertions are independent of the level.
+pub const IS_OPTIMISED: bool = !matches!(env!("GTSTORE_OPT_LEVEL").as_bytes(), b"0");

@@ -41,6 +41,19 @@ fn a_load_asks_as_often_as_it_was_told_and_finds_no_fault_with_a_healthy_cluster
 }
 
 #[test]
+fn only_an_unoptimised_load_warns_of_its_figures_and_the_result_is_the_same() {
+    let cluster = Cluster::new(1, 1);
+    let output =
+        Command::new(LOAD).args(command(&cluster.manager.addr(), &["--ops", "10"])).output().unwrap();
+    let told: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(output.status.success() && told["operations"] == 10, "{output:?}");
+    let logged = String::from_utf8(output.stderr).unwrap();
+    let is_warning = |line: &&str| line.starts_with("warning: ") && line.contains("cargo run --release");
+    let expected = usize::from(!gtstore_ports::IS_OPTIMISED);
+    assert_eq!(logged.lines().filter(is_warning).count(), expected, "{logged}");
+}
+
+#[test]
 fn concurrent_writes_to_few_strong_keys_all_succeed() {
     let cluster = Cluster::new(3, 3);
     cluster.create_strong("strong", Durability::Sync);
@@ -202,7 +215,7 @@ fn a_node_that_stands_still_under_load_costs_no_error() {
     cluster.nodes[1].process().signal("STOP");
     // Longer than the verdict takes, and what was in flight then.
     for second in 1..=6 {
-        wait_until("another line", || (load.logged.with("").len() > second).then_some(()));
+        wait_until("another line", || (load.logged.with("ops/s").len() >= second).then_some(()));
     }
     cluster.nodes[1].process().signal("CONT");
     load.signal("INT");

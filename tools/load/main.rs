@@ -35,6 +35,9 @@ use workload::Work;
 /// Exit code of a process that was interrupted twice, as a shell reports it.
 const ENDED_AT_ONCE: i32 = 130;
 
+const UNOPTIMISED: &str = "warning: this build is unoptimised, so its figures mean little; for the fast one: \
+                           cargo run --release --bin gtstore-load";
+
 fn main() -> ExitCode {
     process::end_at_signals();
     gtstore_server::logging::start_unqueued("warn");
@@ -82,6 +85,9 @@ fn run(settings: &Settings) -> Result<bool, Failure> {
     let cluster = cluster::find(&mut net, &settings.managers)?;
     let keyspace = cluster.keyspace(settings)?;
     let head = report::head(settings, &cluster, &keyspace);
+    if !gtstore_ports::IS_OPTIMISED {
+        say(UNOPTIMISED);
+    }
     say(&head);
     let stop = stop_flag().map_err(|error| format!("cannot take signals over: {error}"))?;
     let mut load = Load::new(settings, net, cluster, keyspace, stop)?;

@@ -359,6 +359,9 @@ fn print_ready(out: &mut dyn Write, cluster: &mut DevCluster, options: &DevOptio
     } else {
         writeln!(out, "\nData and logs are kept in {dir}")?;
     }
+    if !gtstore_ports::IS_OPTIMISED {
+        writeln!(out, "\nThis build is unoptimised. For the fast one: cargo run --release -- dev")?;
+    }
     let program = std::env::args().next().unwrap_or_else(|| "gtstore".to_owned());
     writeln!(out, "\nFrom another terminal:\n\n    {}", exports(cluster))?;
     for line in ["put greeting hello", "get greeting", "keys", "status"] {

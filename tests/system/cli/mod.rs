@@ -413,6 +413,18 @@ fn dev_script(dir: &Path, args: &[&str], script: &str) -> Output {
 }
 
 #[test]
+fn only_an_unoptimised_dev_says_how_to_get_the_fast_build() {
+    let dir = TempDir::new().unwrap();
+    let output = dev_script(dir.path(), &["--nodes", "1"], "");
+    assert_eq!(code(&output), 0, "{}", text(&output.stderr));
+    let said = text(&output.stdout);
+    let is_notice =
+        |line: &&str| line.contains("unoptimised") && line.ends_with("cargo run --release -- dev");
+    let expected = usize::from(!gtstore_ports::IS_OPTIMISED);
+    assert_eq!(said.lines().filter(is_notice).count(), expected, "{said}");
+}
+
+#[test]
 fn a_restarted_server_is_found_where_it_was() {
     let dir = TempDir::new().unwrap();
     let output = dev_script(dir.path(), &["--nodes", "1"], "restart 1\nrestart manager\n");
