@@ -137,7 +137,7 @@ pub(super) fn all() -> impl Iterator<Item = &'static Spec> {
 }
 
 /// The options of all commands. An option that several commands accept appears several times.
-pub(super) fn options() -> impl Iterator<Item = &'static Opt> {
+fn options() -> impl Iterator<Item = &'static Opt> {
     all().flat_map(|spec| spec.options).chain(&GLOBAL_OPTIONS)
 }
 

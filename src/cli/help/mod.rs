@@ -66,14 +66,6 @@ More help
   gtstore help all       both lists, the output formats and the exit codes
 ";
 
-/// Ends the first screen in a pipe. Scripts search the help of earlier releases for these options, to learn whether the
-/// program has them.
-const OTHER_OPTIONS: &str = "\
-Other options: --all, --context, --delete, --epoch, --escaped, --get, --help, --if-absent, --if-version, --keep,
---latest, --must-exist, --prefix, --put, --routing, --strict, --timeout-ms, --to, --ttl, --user, --val, --value,
---version, and those in the help of each command.
-";
-
 const OPTIONS: &str = "\
 Options, before or after the command
   -m, --manager HOST[:PORT][,...]
@@ -178,8 +170,7 @@ pub(super) fn text(screen: Screen, about: Option<&str>) -> Result<String, Failur
     let [usual, help] = USAGE;
     let about = match about {
         None => {
-            let index = if screen.columns.is_some() { String::new() } else { format!("\n{OTHER_OPTIONS}") };
-            let body = render(screen, &format!("{TRYING}{TASKS}\n{COMMON_OPTIONS}\n{MORE}{index}"));
+            let body = render(screen, &format!("{TRYING}{TASKS}\n{COMMON_OPTIONS}\n{MORE}"));
             return Ok(format!("gtstore - {ABOUT}\n\nUsage: {usual}\n\n{body}"));
         }
         Some("all" | "help") => {
@@ -272,12 +263,10 @@ mod tests {
     fn help_alone_fits_a_screen_and_names_only_commands() {
         let mut terminal = Screen::default();
         terminal.columns = Some(80);
-        for (text, lines_max) in [
-            (text(terminal, None).unwrap(), 33),
-            (text(Screen::default(), None).unwrap(), 40),
-            (at_prompt(terminal, true), 33),
-        ] {
-            assert!(text.lines().count() <= lines_max && text.lines().all(|line| line.len() <= 80), "{text}");
+        let first = text(terminal, None).unwrap();
+        assert_eq!(text(Screen::default(), None).unwrap(), first, "a pipe gets the same text");
+        for text in [first, at_prompt(terminal, true)] {
+            assert!(text.lines().count() <= 33 && text.lines().all(|line| line.len() <= 80), "{text}");
         }
         let rows = TRYING.lines().chain(TASKS.lines()).filter(|line| line.starts_with(' '));
         for word in rows.flat_map(|row| row.trim().split("  ").next().unwrap().split(", ")) {
@@ -289,8 +278,8 @@ mod tests {
     fn the_first_screen_names_only_options_that_exist_and_leads_to_all_the_rest() {
         let first = text(Screen::default(), None).unwrap();
         for typed in first.split([' ', ',', '\n']).filter(|word| word.starts_with("--")) {
-            let is_option = commands::options().any(|option| option.long == &typed[2..]);
-            assert!(is_option || commands::all().any(|spec| spec.name == typed), "{typed}");
+            let mut options = commands::GLOBAL_OPTIONS.iter().chain([&commands::KEYSPACE]);
+            assert!(options.any(|option| option.long == &typed[2..]), "{typed}");
         }
         assert!(TOPICS.iter().all(|(topic, _)| first.contains(&format!("gtstore help {topic} "))));
         assert!(commands::all().all(|spec| plain("commands").contains(&format!("  {} ", spec.name))));
