@@ -1,7 +1,7 @@
 //! The `gtstore` command line. Like [`gtstore_server`] it is impure: it uses sockets, files, clocks and processes.
 //!
 //! Owns arguments, output formats and exit codes. Every command is a few calls of the [`Store`]. Called by
-//! `src/bin/gtstore.rs`. Reports that HTTP serves too are built in `report`.
+//! `src/bin/gtstore.rs`. Reports that HTTP serves too are built in [`gtstore_admin`].
 //!
 //! | module | owns |
 //! |---|---|

@@ -54,7 +54,7 @@ impl Index {
         black_box(seen);
     }
 
-    /// [`read_ahead`] in this index's arena.
+    /// Yields the slots of a scan of this index unchanged, and prefetches their entries into the CPU's cache.
     pub(super) fn read_ahead(
         &self,
         slots: impl Iterator<Item = (u32, Handle)> + Clone,

@@ -19,7 +19,8 @@ use crate::{Engine, StoredSibling};
 use gtstore_protocol::types::{Key, Now, Shard, WallMs};
 use gtstore_protocol::version::Sibling;
 
-/// The progress of the search for values that were dropped as expired too early.
+/// The progress of the search for values whose bytes this node has dropped before their expiry, because its clock was
+/// ahead. Such values must be repaired from the other owners.
 #[derive(Debug, Default)]
 pub(crate) struct Emptied {
     /// An upper bound on the expiry of all values whose bytes were dropped as expired.

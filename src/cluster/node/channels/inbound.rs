@@ -120,7 +120,8 @@ impl Inbound {
     }
 }
 
-/// Whether an item may concern a node with this filter.
+/// Whether an element of a pub/sub stream may concern a node. `filter` is the bitmap of that node's subscriptions. A
+/// message must match it, and a PUBSUB query concerns every node that has a subscription.
 pub(super) fn is_for(filter: &[u8], item: &Item) -> bool {
     match item {
         Item::Message(message) => passes(filter, message),

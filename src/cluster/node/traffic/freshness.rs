@@ -24,7 +24,8 @@ use gtstore_protocol::types::{ConnId, Instant};
 use gtstore_protocol::wire::peer::TimeLeft;
 
 const WINDOW_US: u64 = 60_000_000;
-/// The window for calm messages, in microseconds. Long enough that a network delay does not affect all of them.
+/// How often the baseline is revised, in microseconds, from the messages that cannot have queued at this node (*calm*
+/// messages). It is long enough that one network delay does not affect all of them.
 const CALM_WINDOW_US: u64 = 2_000_000;
 /// A loop that wakes this much later than planned was stalled.
 const OVERSLEPT_MS: u64 = 100;

@@ -167,7 +167,8 @@ fn may_have_value(outline: &Outline) -> bool {
         .any(|sibling| sibling.expiry != Some(WallMs::DELETED) || is_pinned(sibling.stamp))
 }
 
-/// Adds the values to a page. It is whole unless some are wanted from the disk.
+/// Reads the values of the walked keys into their page of the backup. Also returns the values that must first be loaded
+/// from the disk. The page lacks their keys, so it is complete only if there are none.
 fn fill(
     Walked { outlines, mut page, .. }: Walked,
     place: Place,

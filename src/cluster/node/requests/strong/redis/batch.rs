@@ -1,5 +1,6 @@
 //! Runs a batch of Redis commands ([`values::runs`](gtstore_values::runs)) on its keys. The batch is sent to a reserved
-//! key, its address. Its receipt is written to that key's register, in the same frame as its changes.
+//! key, its address. Its receipt, the result that answers a retry, is written to that key's register. The receipt and
+//! the changes are one Paxos proposal (a *frame*, see `docs/design/strong.md`), so they take effect together.
 
 use super::long::long_limits;
 use crate::env::Env;
