@@ -4,6 +4,59 @@
 //! job --commands on keys of one group--> a run in that group's batch --> flights --> the local node
 //!   '--anything else------------------> a task ---------------------------^
 //! ```
+//! # Tasks
+//!
+//! The sessions submit *jobs*. Most jobs are commands on keys, and join a batch as a *run*. Any other job becomes a
+//! *task*: a state machine that names its next requests and is given their answers. A task that cannot do its job hands
+//! it to another kind, with `Next::Become`. There are 16 kinds, and these eleven hand jobs over or receive them:
+//!
+//! ```text
+//! MULTI; a blocked read of streams ------------------> Direct <--one key, or the first key exists-- Pop
+//!                                                        |                                           |
+//! commands on keys --> a run                             | cannot be a run                           |
+//!                        | cannot be a run               v                                           |
+//!                        '------------------------> general_task                                     |
+//!                                                        |                                           |
+//!       .----------------.---------------.---------------+----------------.                          |
+//!       | GET, plain     | all           | XREADGROUP on | scripts, SORT  | LMOVE and                |
+//!       | SET            | others        | many streams  | with patterns  | the like                 |
+//!       v                v               v               |                v                          |
+//!     Plain ----1----> Multi <---2--- GroupRead          |              Shift <--BLMOVE and the like-'
+//!       |              | | |             |               |                |
+//!       3              3 4 5             6               |                7
+//!       v              | | |             v               |                |
+//!    Eventual <--------' | '-----------> Across <--------+----------------'
+//!                        v               | |  ^
+//!                  StreamByStream        8 9  10
+//!                                        | v  |
+//!                               Rerun <--' Listed
+//! ```
+//! | arrow | when |
+//! |---|---|
+//! | 1 | The native get is refused for the value's kind: a collection, or a long string. |
+//! | 2 | Every stream has the consumer group. |
+//! | 3 | The keyspace is eventual. A MULTI is refused there. |
+//! | 4 | An XREADGROUP on several streams is too large for one transaction. |
+//! | 5 | A command cannot be split by key, a key is too long, or a MULTI exceeds a limit of the transaction. |
+//! | 6 | The options are too long to be repeated for each stream. |
+//! | 7 | The move was refused or is too large, and the target's type is not the reason. |
+//! | 8 | The commands are too large for a transaction, name all their keys, and can be one run. |
+//! | 9 | A script has listed keys and uses many, its database has one leader, and it has had no conflict. |
+//! | 10 | The leader cannot run the script, or the script keeps asking for further listings. |
+//!
+//! Arrow 10 is the only one that leads back. It marks the task (`Across::returned`), so that arrow 9 is not taken a
+//! second time, and every job ends after a few changes of kind.
+//!
+//! `general_task` is not a task, but the function that chooses one. A MULTI on several databases skips `Direct`, since
+//! a run has one database. `Pop` makes one attempt at a blocking pop, and first tries a run itself. After READONLY, a
+//! GET begins as `Plain`, and another read as `Eventual`.
+//!
+//! The other five kinds never change: `Look` (whether a blocked pop could go on), `WatchKeys` (WATCH), `Wait` (WAIT),
+//! `Scripts` (the stored texts) and `Listing` (SCAN, KEYS, FLUSHDB and the like). `Across` and `Listed` run a `Listing`
+//! inside themselves for a script that lists keys.
+//!
+//! # Files
+//!
 //! | file | owns |
 //! |---|---|
 //! | `io` | jobs and their results |
@@ -16,7 +69,7 @@
 //! | `direct` | a MULTI or one command as a run |
 //! | `general` | which task carries out commands that are in no run |
 //! | `plain` | GET and SET as a native get or put |
-//! | `multi` | MULTI, MSET and the like: a batch for each key, in one transaction |
+//! | `multi` | MULTI, MSET and the like: a single-key action for each key, in one transaction |
 //! | `across` | scripts, and commands that combine keys: read, run here, and commit if nothing has changed |
 //! | `snapshot`, `trial` | the keys and pages that `across` has fetched; running commands on them |
 //! | `listed` | a script that uses many listed keys, as a run with its listings |
