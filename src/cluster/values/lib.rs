@@ -14,8 +14,8 @@
 //! | [`rdb`] | the format of Redis' snapshots, and of DUMP and RESTORE |
 //! | `expiring` | the value of a hash whose fields expire |
 //! | [`step`] | how much one atomic step may read and write |
-//! | [`single_key`] | the commands for one key, as its leader runs them |
-//! | [`runs`] | the commands of many connections for one group, as its leader runs them |
+//! | [`single_key`] | a single-key action: the commands for one key, as its leader runs them |
+//! | [`runs`] | a batch: the commands of many connections for one group, as its leader runs them |
 
 pub mod call;
 pub mod commands;

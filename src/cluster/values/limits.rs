@@ -114,7 +114,8 @@ pub(crate) const REDIS_SCRIPT_PUBLISHED_BYTES_MAX: usize = 4 << 20;
 /// Most levels of arrays in a reply. Each takes a frame of the stack.
 pub(crate) const REDIS_REPLY_DEPTH_MAX: u8 = 64;
 
-/// Most bytes of the encoded replies to one batch, unless one value may be longer. They must fit a message.
+/// Most bytes of the encoded replies to one batch or single-key action, unless one value may be longer. They must fit a
+/// message.
 pub const REDIS_BATCH_REPLY_BYTES_MAX: usize = 8 << 20;
 const _: () = assert!(REDIS_BATCH_REPLY_BYTES_MAX + VALUE_BYTES_MAX < PEER_BODY_BYTES_MAX);
 /// Longest encoded reply that a batch keeps for a retry, in bytes. It has room for a string of the default maximum.

@@ -27,7 +27,7 @@ pub const LARGE_VALUE_BYTES_DEFAULT: usize = 8 << 20;
 pub const LARGE_VALUE_BYTES_MAX: usize = 16 << 20;
 /// Bytes allowed for the key and the options, in addition to the longest value, in a command or a reply.
 pub const BESIDE_VALUE_BYTES: usize = 16 << 10;
-/// Largest encoded batch of Redis commands, and largest restored value.
+/// Most bytes of the encoded Redis commands in one request, and largest restored value.
 pub const LARGE_COMMAND_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + BESIDE_VALUE_BYTES;
 /// Longest key in bytes in a cluster of [`Profile::Gtstore`](crate::ring::Profile).
 pub const PROFILE_KEY_BYTES_MAX: usize = 20;
@@ -306,7 +306,7 @@ pub const STUCK_MS: u64 = 5000;
 
 /// Largest reply of a Redis command, in bytes of memory. It holds the longest list, a million empty elements.
 pub const REDIS_REPLY_BYTES_MAX: usize = 64 << 20;
-/// Once a batch of Redis commands for one key has done this much work, in steps of about a nanosecond, the remaining
+/// Once a batch of Redis commands has done this much work, in steps of about a nanosecond, the remaining
 /// commands are left to the next batch.
 pub const REDIS_BATCH_STEPS: usize = 4_000_000;
 

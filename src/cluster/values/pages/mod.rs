@@ -15,7 +15,7 @@
 //! | `string` | a large string, whose pages have a fixed size and form no tree |
 //! | `fields` | the trees of a hash whose fields expire |
 //!
-//! A key's value and its pages may be damaged or forged, in a backup or a batch, so no bytes may cause a panic or
+//! A key's value and its pages may be damaged or forged, in a backup or a request, so no bytes may cause a panic or
 //! endless work.
 
 mod edit;

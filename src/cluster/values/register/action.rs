@@ -164,7 +164,7 @@ impl Register {
         Ok(Acted::Number(0))
     }
 
-    /// Runs a batch of Redis commands. Any change makes a new version, even a change of the expiry alone.
+    /// Runs a [single-key action](single_key). Any change makes a new version, even a change of the expiry alone.
     fn run_batch(
         &mut self,
         batch: &Bytes,

@@ -145,10 +145,10 @@ pub enum Ran {
     Now(Effect),
     /// The register is unchanged: the operation ran before, or only reads.
     Before(Effect),
-    /// The operation is a batch of Redis commands, and has these replies.
+    /// The operation consists of Redis commands, and has these replies.
     Replied {
         replies: Bytes,
-        /// The batch ran now, and the register has changed.
+        /// The commands ran now, and the register has changed.
         is_new: bool,
     },
     /// The operation's stamp is too old to tell whether it ran before, or lies in the future. The stamp given here
@@ -317,7 +317,7 @@ impl Rules {
         Self { redis_bytes_max, is_full: false, step: StepLimits::SHORT, ..self }
     }
 
-    /// The part of these rules that a batch of Redis commands needs.
+    /// The part of these rules that Redis commands need.
     #[must_use]
     pub fn setting(&self, writes: bool) -> Setting {
         Setting {

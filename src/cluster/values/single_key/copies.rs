@@ -10,7 +10,7 @@ use gtstore_protocol::wire::codec::{Reader, Writer};
 use gtstore_protocol::wire::field::{Field, List, Max, Optional};
 use gtstore_protocol::wire::layout::structs;
 
-/// Most pages that one batch asks for.
+/// Most pages that one action asks for.
 pub const FETCHED_PAGES_MAX: usize = 512;
 /// Bytes of pages at which the leader ends its reply. The remaining pages need another fetch.
 const FETCHED_BYTES: usize = 512 << 10;
@@ -40,16 +40,16 @@ pub struct Ticket {
     pub number: u64,
 }
 
-/// How a batch deals with a *claim*, which is a short reservation of a key. While a key is claimed, its leader makes
+/// How an action deals with a *claim*, which is a short reservation of a key. While a key is claimed, its leader makes
 /// other writers wait.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Claim {
-    /// The batch reads the key, once no request of higher priority (a lower ticket) has it reserved.
+    /// The action reads the key, once no request of higher priority (a lower ticket) has it reserved.
     Awaits(Ticket),
-    /// The batch reads the key once no request of higher priority (a lower ticket) has it reserved, and then reserves
+    /// The action reads the key once no request of higher priority (a lower ticket) has it reserved, and then reserves
     /// it for this many milliseconds.
     Takes(Ticket, u16),
-    /// The batch is a commit, which ends the reservation of the key that was made with this ticket.
+    /// The action is a commit, which ends the reservation of the key that was made with this ticket.
     Ends(Ticket),
 }
 
@@ -60,16 +60,16 @@ structs! {
 }
 
 impl Head {
-    /// Makes a batch that reads the key and these of its pages as a [`Fetched`]. It also reserves the key against other
-    /// writers for `claim_ms`, unless that is 0.
+    /// Makes an action that reads the key and these of its pages as a [`Fetched`]. It also reserves the key against
+    /// other writers for `claim_ms`, unless that is 0.
     #[must_use]
     pub fn fetch(self, ticket: Ticket, claim_ms: u16, pages: Vec<Bytes>) -> Action {
         let batch = self.begin(&Order::Fetch { ticket, claim_ms, pages }, 0).into_bytes();
         Action::Redis { batch, writes: false, grows: false }
     }
 
-    /// Makes a batch that changes a key together with its pages. `guard` must hold the key's expected version, and
-    /// without a change the batch only checks that. If `grows` is set, a full disk refuses a new value.
+    /// Makes an action that changes a key together with its pages. `guard` must hold the key's expected version, and
+    /// without a change the action only checks that. If `grows` is set, a full disk refuses a new value.
     #[must_use]
     pub fn commit(self, ticket: Ticket, change: Change, pages: Vec<PageCopy>, grows: bool) -> Action {
         let (writes, bytes) = (change.is_some(), change.iter().flatten().map(|it| it.bytes.len()).next());
@@ -120,7 +120,7 @@ pub(super) fn fetch(
     Ok(Replies { all: out.into_bytes(), kept: Bytes::new() })
 }
 
-/// Changes pages of the batch's own key. The key's version has been checked, so the pages have not changed since they
+/// Changes pages of the action's own key. The key's version has been checked, so the pages have not changed since they
 /// were fetched.
 pub(super) fn store_pages(pages: Vec<PageCopy>, paging: Option<Paging<'_>>) -> Result<(), Status> {
     if pages.is_empty() {

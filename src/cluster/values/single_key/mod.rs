@@ -1,11 +1,13 @@
-//! A batch of Redis commands for one key, alone or in a transaction (`docs/design/redis.md`). It serves the commands
-//! that cannot be sent in a [pipelined batch](super::runs).
+//! A *single-key action*: Redis commands for one key, sent to that key alone or in a transaction
+//! (`docs/design/redis.md`). It serves the commands that are not sent in a [batch](super::runs). Both forms travel as
+//! an [`Action::Redis`], and the leader tells them apart by the key: only a batch is sent to a reserved address.
 //!
 //! ```text
-//! batch | time u64 | seed u64 | guard | order | for calls, until the end: count u32 | word ... |
+//! action | time u64 | seed u64 | guard | order | for calls, until the end: count u32 | word ... |
 //! ```
-//! The node that was asked makes a batch, and the key's register calls [`run`]. Equal batches on equal keys have equal
-//! results, so a transaction can try one and apply it later. Any client can send one, so no bytes may cause a panic.
+//! The node that was asked makes an action, and the key's register calls [`run`]. Equal actions on equal keys have
+//! equal results, so a transaction can try one and apply it later. Any client can send one, so no bytes may cause a
+//! panic.
 
 mod copies;
 pub(super) mod replies;
@@ -41,17 +43,17 @@ pub const EMPTY_KEY: &[u8] = b"\xff\xfe\0empty";
 /// The words of one command.
 type Words = List<CARRIED_BYTES_MAX, Max<LARGE_COMMAND_BYTES_MAX>>;
 
-/// Upper bound on the bytes of a batch without its commands or its value.
+/// Upper bound on the bytes of an action without its commands or its value.
 const HEAD_BYTES: usize = 56;
 
-/// What every batch begins with.
+/// What every action begins with.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Head {
-    /// The time at which the batch's commands run; `None` means the leader's time.
+    /// The time at which the action's commands run; `None` means the leader's time.
     pub time: Option<WallMs>,
     /// The random seed, which decides what SPOP and the like choose.
     pub seed: u64,
-    /// The key's expected version and expiry. The batch is refused as [`Status::Unmet`] if the key has changed since.
+    /// The key's expected version and expiry. The action is refused as [`Status::Unmet`] if the key has changed since.
     pub guard: Option<Mark>,
 }
 
@@ -81,13 +83,13 @@ pub struct Held {
 /// A key's state as its leader has read it. It is the reply to [`Head::look`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Seen {
-    /// The key's present version and expiry. A later batch can require that they are unchanged.
+    /// The key's present version and expiry. A later action can require that they are unchanged.
     pub mark: Mark,
     /// The key's value. The reply to [`Head::look`] has only its kind and expiry, with empty bytes.
     pub stored: Option<Stored>,
 }
 
-/// The time and the limits on which a batch's result depends, besides its key.
+/// The time and the limits on which an action's result depends, besides its key.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
     /// An upper bound on the cluster's time.
@@ -96,34 +98,34 @@ pub struct Setting {
     pub value_bytes_max: usize,
     /// The keyspace has reached its size limit, so commands may add no data.
     pub is_full: bool,
-    /// The batch was sent as a write, so its result is stored to answer a retry.
+    /// The action was sent as a write, so its result is stored to answer a retry.
     pub writes: bool,
     /// The bugs that the simulator injects on purpose, to check that it finds them.
     pub planted: Planted,
 }
 
-/// A batch's key, with the cache through which its collection's pages are read and written.
+/// An action's key, with the cache through which its collection's pages are read and written.
 #[derive(Clone, Copy, Debug)]
 pub struct Paging<'a> {
     pub key: &'a Bytes,
     pub page_cache: &'a PageCache<'a>,
 }
 
-/// What a batch does to its key: `None` leaves it alone, `Some(None)` deletes it, and otherwise it gets a new value.
+/// What an action does to its key: `None` leaves it alone, `Some(None)` deletes it, and otherwise it gets a new value.
 pub type Change = Option<Option<Stored>>;
 
-/// The operation that a batch requests.
+/// The operation that an action requests.
 #[derive(Debug)]
 enum Order {
     /// Runs the commands of one MULTI on one key. A transaction's keys share its limits on work and reply size. With
     /// the number N, which [`sharers`] computes, this key may use 1/N of each limit.
     All(u16),
-    /// One conditional command. The batch is refused if the command fails, or if a string is given and the reply
+    /// One conditional command. The action is refused if the command fails, or if a string is given and the reply
     /// differs from it.
     Insist(Option<Bytes>),
     Look,
     /// Stores a value. Only earlier releases have sent this with a change, but the lock of a transaction that they have
-    /// stored may still contain such a batch.
+    /// stored may still contain such an action.
     Store(Change),
     Fetch {
         ticket: Ticket,
@@ -158,10 +160,10 @@ enums! {
 }
 
 impl Head {
-    /// Makes a batch that runs all these commands in one step. `keys` is the number of keys in its transaction, or the
-    /// result of [`sharers`].
+    /// Makes an action that runs all these commands in one step. `keys` is the number of keys in its transaction, or
+    /// the result of [`sharers`].
     ///
-    /// If `keys` is above 1, the batch is refused as [`Status::TooLarge`] when its replies, its work or its value's
+    /// If `keys` is above 1, the action is refused as [`Status::TooLarge`] when its replies, its work or its value's
     /// growth exceed its share. It is also refused if a limit would refuse only some of its writes. A single write
     /// whose reply is too large answers an error, and changes nothing.
     #[must_use]
@@ -169,20 +171,20 @@ impl Head {
         self.with_calls(&Order::All(keys.try_into().unwrap_or(u16::MAX)), calls.iter())
     }
 
-    /// Makes a batch of one conditional command. It is refused as [`Status::Unmet`] if the command fails, or if `reply`
-    /// is given and the command answers anything else.
+    /// Makes an action of one conditional command. It is refused as [`Status::Unmet`] if the command fails, or if
+    /// `reply` is given and the command answers anything else.
     #[must_use]
     pub fn insist(self, call: &Call, reply: Option<Bytes>) -> Action {
         self.with_calls(&Order::Insist(reply), std::iter::once(call))
     }
 
-    /// Makes a batch that reads the key as a [`Seen`].
+    /// Makes an action that reads the key as a [`Seen`].
     #[must_use]
     pub fn look(self) -> Action {
         Action::Redis { batch: self.begin(&Order::Look, 0).into_bytes(), writes: false, grows: false }
     }
 
-    /// Makes a batch that only checks that the key is unchanged, by comparing it with `guard`.
+    /// Makes an action that only checks that the key is unchanged, by comparing it with `guard`.
     #[must_use]
     pub fn check(self) -> Action {
         Action::Redis { batch: self.begin(&Order::Store(None), 0).into_bytes(), writes: false, grows: false }
@@ -249,7 +251,7 @@ pub fn sharers(own: usize, calls: usize, keys: usize) -> usize {
     if calls == 0 || keys <= 1 { keys } else { (2 * keys * calls).div_ceil(calls + own * keys) }
 }
 
-/// Appends the keyspace events of a [commit](Head::commit) to its batch. The key's leader publishes them after the
+/// Appends the keyspace events of a [commit](Head::commit) to its action. The key's leader publishes them after the
 /// commit.
 #[must_use]
 pub fn with_events(mut action: Action, events: &[Event]) -> Action {
@@ -262,7 +264,7 @@ pub fn with_events(mut action: Action, events: &[Event]) -> Action {
     action
 }
 
-/// Reads the events that follow an order in a batch, and adds them to the journal.
+/// Reads the events that follow an order in an action, and adds them to the journal.
 fn note_events(mut reader: Reader, paging: Option<Paging<'_>>) {
     if let Some((key, journal)) = paging.and_then(|it| Some((it.key, it.page_cache.journal()?))) {
         std::iter::from_fn(|| Event::read(&mut reader, "event").ok())
@@ -270,7 +272,7 @@ fn note_events(mut reader: Reader, paging: Option<Paging<'_>>) {
     }
 }
 
-/// The bytes that a command takes in a batch.
+/// The bytes that a command takes in an action.
 fn call_bytes(call: &Call) -> usize {
     4 + call.args.iter().map(|word| 4 + word.len()).sum::<usize>()
 }
@@ -283,12 +285,12 @@ pub(super) fn needs_room(call: &Call) -> bool {
         && !call.spec.flags.has(Flags::MOVES)
 }
 
-/// Runs a batch on its key. Changes to the pages of a large collection are left in the page cache. If [a page was not
+/// Runs an action on its key. Changes to the pages of a large collection are left in the page cache. If [a page was not
 /// in memory](PageCache::is_late), the result must be discarded.
 ///
 /// # Errors
-/// [`Status::Unmet`] if the guard does not hold or the batch is malformed, and [`Status::Full`] if it would add data to
-/// a full keyspace. The methods of [`Head`] name the refusals of each kind of batch.
+/// [`Status::Unmet`] if the guard does not hold or the action is malformed, and [`Status::Full`] if it would add data
+/// to a full keyspace. The methods of [`Head`] name the refusals of each kind of action.
 pub fn run(
     batch: &Bytes,
     held: Held,
@@ -367,8 +369,8 @@ fn run_calls(
     let reprieve = Reprieve::grant(&mut stored, now);
     let bytes_max = held_bytes + reader.left() + REDIS_TRIAL_BYTES_MAX / keys.max(1);
     view.work().share_among(keys);
-    // A batch that names its time is part of a transaction. If a limit refuses one of its commands in the dry run, the
-    // whole batch must fail: the commit runs without limits, and would apply that command.
+    // An action that names its time is part of a transaction. If a limit refuses one of its commands in the dry run,
+    // the whole action must fail: the commit runs without limits, and would apply that command.
     let mut is_alone = keys == 1 && head.time.is_none();
     if head.time.is_some() {
         view.conversion = Conversion::Deferred;
@@ -383,7 +385,7 @@ fn run_calls(
             view = view
                 .with_page_cache(paging.filter(|it| Some(it.key) == key.as_ref()).map(|it| it.page_cache));
         }
-        // Refuse a command that names any key but the batch's own. The sender could otherwise reach other keys and
+        // Refuse a command that names any key but the action's own. The sender could otherwise reach other keys and
         // their pages.
         if call.keys().any(|named| Some(named) != key.as_ref()) {
             return Err(Status::Unmet);
@@ -400,7 +402,7 @@ fn run_calls(
         let fits = collector.add(&reply);
         is_alone &= reader.left() == 0;
         let is_over_share = keys > 1 && (!fits || reply == TOO_MUCH_WORK || view.changed_bytes() > bytes_max);
-        // In a transaction, the batches for other keys may write even if this one only reads.
+        // In a transaction, the actions for other keys may write even if this one only reads.
         let may_write = setting.writes || keys > 1;
         let is_cut = may_write && (!fits || view.over_limit().is_some());
         if !fits && matches!(order, Order::Insist(_)) {

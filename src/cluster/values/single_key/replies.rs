@@ -1,5 +1,5 @@
-//! Encodes the replies to a batch: all of them for the node that sent it, and those that a retry needs for the
-//! *receipt*, which is the result that the key's register keeps.
+//! Encodes the replies to a single-key action: all of them for the node that sent it, and those that a retry needs for
+//! the *receipt*, which is the result that the key's register keeps.
 //!
 //! A reply is a tag, a number in LEB128, and then its bytes or its items. Receipts are written with every change of
 //! their key, so the encoding is short: a small count takes two bytes, and an OK one.
@@ -44,7 +44,7 @@ pub(crate) const TOO_LARGE: Reply = Reply::fixed_error(
     "ERR the replies for one key would exceed the limit of a step; ask for less at a time",
 );
 
-/// The encoded replies to a batch.
+/// The encoded replies to a single-key action or to a batch.
 #[derive(Clone, Debug, Default)]
 pub struct Replies {
     /// All replies, which answer the first attempt.
@@ -53,7 +53,7 @@ pub struct Replies {
     pub kept: Bytes,
 }
 
-/// Encodes the replies of a batch for one key.
+/// Encodes the replies of a single-key action.
 #[derive(Debug)]
 pub(super) struct Collector {
     bytes_max: usize,
@@ -64,7 +64,7 @@ pub(super) struct Collector {
 }
 
 impl Collector {
-    /// `keys` is the number of keys in the batch's transaction, or 1 outside a transaction.
+    /// `keys` is the number of keys in the action's transaction, or 1 outside a transaction.
     pub(super) fn new(keys: usize, value_bytes_max: usize) -> Self {
         Self {
             bytes_max: match keys {

@@ -1,4 +1,4 @@
-//! Tests of batches on a register: the replies to a retry, and arbitrary bytes as input.
+//! Tests of single-key actions on a register: the replies to a retry, and arbitrary bytes as input.
 
 use super::*;
 use crate::limits::REDIS_RECEIPT_BYTES_MAX;

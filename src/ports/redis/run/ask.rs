@@ -76,7 +76,7 @@ pub(super) enum Answer {
 /// The outcome of the commands for one key, or of those for all keys of a transaction.
 #[derive(Debug)]
 pub(super) enum Ran {
-    /// The encoded replies of each batch.
+    /// The encoded replies of each key.
     Replies(Vec<Bytes>),
     /// Nothing was changed, because the key with this index has changed since it was read, or its condition has failed.
     Unmet(u16),
@@ -97,6 +97,7 @@ impl Ask {
         Self::new(database, key, What::Put { content, context: None, ttl_ms: None })
     }
 
+    /// A [single-key action](gtstore_values::single_key), which is sent to its own key.
     pub(super) fn single_key(database: &Database, key: &Key, action: Action) -> Self {
         let (writes, encoded) = (!action.is_read(), Command::new(Condition::Always, action).encoded());
         Self::new(database, key, What::Command { encoded, writes, others: Vec::new() })
@@ -109,7 +110,7 @@ impl Ask {
         Self::new(database, key, What::Reserved { encoded, writes })
     }
 
-    /// A request that runs batches for distinct keys in one atomic step. There must be at least one batch, and the
+    /// A request that runs actions on distinct keys in one atomic step. There must be at least one action, and the
     /// database of the first sets the limit on their bytes.
     pub(super) fn atomic<'a>(
         mut batches: impl ExactSizeIterator<Item = KeyBatch<'a>>,

@@ -1,5 +1,5 @@
-//! The task for commands that can be split by key: each key's leader executes the commands for that key (its *batch*),
-//! and a transaction makes them atomic.
+//! The task for commands that can be split by key: each key's leader executes the commands for that key (a
+//! single-key action), and a transaction makes them atomic.
 //!
 //! Nothing is read first, so there are no conflicts but those with WATCH. One key needs no transaction. MGET, MSET,
 //! DEL, EXISTS and reads of streams are split into one command for each key. If they are too large for a transaction,
@@ -112,7 +112,7 @@ impl Multi {
         Self { work, stage: Stage::New, reply_bytes: Vec::new() }
     }
 
-    /// Sends the batches.
+    /// Sends each key's commands.
     fn begin(&mut self, way: Way, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         if self.work.calls.iter().any(|it| cx.local.is_eventual(&it.database)) {
             let only = self.work.calls.pop().filter(|_| self.work.form == Form::Single);

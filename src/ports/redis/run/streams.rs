@@ -114,7 +114,7 @@ impl StreamByStream {
     }
 }
 
-/// The reply to a batch of one command.
+/// The reply to a single-key action of one command.
 fn only_reply(answer: Answer) -> Result<Reply, Reply> {
     match answer.ran().map_err(refusal)? {
         Ran::Replies(mut replies) => {

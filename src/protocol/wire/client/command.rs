@@ -57,11 +57,11 @@ pub enum Action {
     /// Runs Redis commands. Only the Redis port of a node sends it.
     #[doc(hidden)]
     Redis {
-        /// An encoded batch of Redis commands.
+        /// The encoded commands: a batch if they are sent to a reserved address, and otherwise a single-key action.
         batch: Bytes,
-        /// Whether the batch may change the key.
+        /// Whether the commands may write.
         writes: bool,
-        /// Whether the batch may need more disk space.
+        /// Whether the commands may need more disk space.
         grows: bool,
     },
     /// Starts or renews the lease of a lock. The lease runs on a monotonic clock, so a wrong wall clock cannot shorten

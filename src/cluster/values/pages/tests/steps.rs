@@ -1,5 +1,4 @@
-//! Tests of the limits on the pages that atomic commands read and write, in a pipelined batch and in a batch for one
-//! key.
+//! Tests of the limits on the pages that atomic commands read and write, in a batch and in a single-key action.
 
 use super::*;
 use crate::commands::TOO_MANY_PAGES;
