@@ -21,9 +21,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 const NODES: usize = 7;
-/// Copies of each key, and the most operations a second that others have published for this
-/// experiment.
-const COPIES: [(usize, f64); 3] = [(1, 2561.0), (3, 1643.0), (5, 1199.0)];
+/// Copies of each key.
+const COPIES: [usize; 3] = [1, 3, 5];
 
 /// The parsed command line.
 struct Asked {
@@ -87,7 +86,7 @@ fn experiment(asked: &Asked) -> Result<(), String> {
     let mut runs = COPIES.map(|_| Vec::new());
     let mut spread = Vec::new();
     for round in 1..=asked.rounds {
-        for ((copies, _), runs) in COPIES.iter().zip(&mut runs) {
+        for (copies, runs) in COPIES.iter().zip(&mut runs) {
             eprintln!("round {round} of {}: {copies} copies", asked.rounds);
             let cluster = Cluster::start(NODES, *copies)?;
             let filled = cluster.fill(asked.keys)?;
@@ -116,18 +115,9 @@ fn median(mut runs: Vec<Run>) -> Run {
 }
 
 fn speed_table(runs: &[Run]) -> Table {
-    let mut table = table(vec![
-        "copies",
-        "ops/s",
-        "errors",
-        "CPU us/op",
-        "get p50 ms",
-        "p99 ms",
-        "put p50 ms",
-        "p99 ms",
-        "published",
-    ]);
-    for ((copies, published), run) in COPIES.iter().zip(runs) {
+    let mut table =
+        table(vec!["copies", "ops/s", "errors", "CPU us/op", "get p50 ms", "p99 ms", "put p50 ms", "p99 ms"]);
+    for (copies, run) in COPIES.iter().zip(runs) {
         let ms = |us: f64| format!("{:.2}", us / 1e3);
         table.add_row(vec![
             copies.to_string(),
@@ -138,7 +128,6 @@ fn speed_table(runs: &[Run]) -> Table {
             ms(run.get_us.1),
             ms(run.put_us.0),
             ms(run.put_us.1),
-            format!("{} ({:.0} times)", grouped(*published), run.ops_per_second / published),
         ]);
     }
     table
@@ -167,18 +156,13 @@ fn table(heads: Vec<&str>) -> Table {
 }
 
 fn speed_chart(runs: &[Run]) -> String {
-    let bar = |copies: usize, value, series| {
-        let name = if series > 0 { String::new() } else { format!("{copies} of each key") };
-        Bar { name, value, label: grouped(value), series }
+    let bar = |(copies, run): (&usize, &Run)| Bar {
+        name: format!("{copies} of each key"),
+        value: run.ops_per_second,
+        label: grouped(run.ops_per_second),
+        series: 0,
     };
-    let both = COPIES.iter().zip(runs).flat_map(|(&(copies, published), run)| {
-        [bar(copies, run.ops_per_second, 0), bar(copies, published, 1)]
-    });
-    bars(
-        "Operations a second, by copies",
-        &["GTStore", "best published by others"],
-        &both.collect::<Vec<_>>(),
-    )
+    bars("Operations a second, by copies", &[], &COPIES.iter().zip(runs).map(bar).collect::<Vec<_>>())
 }
 
 fn spread_chart(spread: &[(u64, u64)]) -> String {
