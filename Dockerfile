@@ -23,7 +23,7 @@ FROM scratch
 COPY --from=build /image/system /
 COPY --from=build --chown=65532:65532 /image/data /data
 LABEL org.opencontainers.image.title="GTStore" \
-      org.opencontainers.image.description="A distributed, replicated key-value store in the Dynamo family" \
+      org.opencontainers.image.description="A replicated, Dynamo-style key-value store for Redis applications" \
       org.opencontainers.image.licenses="MIT OR Apache-2.0"
 ENV GTSTORE_MANAGER_DATA_DIR=/data/manager GTSTORE_NODE_DATA_DIR=/data/node
 # The volume is the only place that can be written, also for the copy of a backup that is piped in.
