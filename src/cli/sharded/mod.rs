@@ -1,4 +1,5 @@
-//! `shell --words sharded`: a prompt for users and posts, as described in `README.md`.
+//! `shell --words sharded`: a prompt for users and posts.
+//! See `docs/reference/earlier-stores.md`, "The sharded store".
 //!
 //! Scripts parse this prompt's output, so its texts must not change. `data` has the rules about users and posts, and
 //! `members` the commands about servers. The interactive shell calls this module for each line.

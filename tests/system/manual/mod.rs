@@ -44,6 +44,13 @@ impl Page {
         Self { path, text }
     }
 
+    /// The part of the page under this heading of the second level.
+    fn section(&self, heading: &str) -> Self {
+        let text = self.text.split("\n## ").find(|text| text.lines().next() == Some(heading));
+        let text = text.unwrap_or_else(|| panic!("{} has no section {heading:?}", self.path.display()));
+        Self { path: self.path.clone(), text: text.to_owned() }
+    }
+
     fn is_for_users(&self) -> bool {
         let is_in = |dir: &str| self.path.parent() == Some(Path::new(dir));
         let is_for_contributors = self.path.ends_with("source.md") || self.path.ends_with("testing.md");
@@ -96,9 +103,7 @@ fn files_in(roots: &[&str]) -> Vec<PathBuf> {
 }
 
 fn pages() -> Vec<Page> {
-    let beside_code = ["src/cli/sharded", "src/ports/gateway/compat"];
-    let roots = [&["README.md", "CHANGELOG.md", "docs", "bench", "tools"][..], &beside_code].concat();
-    let files = files_in(&roots).into_iter();
+    let files = files_in(&["README.md", "CHANGELOG.md", "docs", "bench", "tools"]).into_iter();
     files.filter(|path| path.extension().is_some_and(|extension| extension == "md")).map(Page::read).collect()
 }
 

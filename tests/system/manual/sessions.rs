@@ -3,10 +3,12 @@
 //! `...` on a page stands for any text. Ports, versions, epochs, ids and the choice of coordinator may differ.
 
 use super::{Example, Page};
+use crate::common::process::{Port, Process};
 use crate::common::{STORAGE, installed, tell_left_out, wait_until};
 use std::io::{BufRead, BufReader, Lines, PipeReader, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use tempfile::TempDir;
 
 /// `gtstore dev`, with its standard output and error in one pipe.
 struct Dev {
@@ -14,6 +16,33 @@ struct Dev {
     said: Lines<BufReader<PipeReader>>,
     /// What it printed at its start.
     banner: String,
+    fourth: Option<FourthNode>,
+}
+
+/// A node that a page starts by hand on port 7404, beside those of `gtstore dev`.
+struct FourthNode {
+    _process: Process,
+    _dir: TempDir,
+    _listen: Port,
+    http: Port,
+}
+
+impl FourthNode {
+    /// Runs the page's command line, with a directory and ports of its own.
+    fn start(command: &str, manager: &str) -> Self {
+        let (dir, listen, http) = (tempfile::tempdir().unwrap(), Port::any(), Port::any());
+        let (listen_addr, http_addr) = (listen.addr(), http.addr());
+        let mut args: Vec<&str> = command.trim_end_matches('&').split_whitespace().skip(1).collect();
+        for (option, own) in
+            [("--listen", listen_addr.as_str()), ("--data-dir", dir.path().to_str().unwrap())]
+        {
+            let at = args.iter().position(|arg| *arg == option).unwrap();
+            args[at + 1] = own;
+        }
+        args.extend(["--manager", manager, "--http", http_addr.as_str(), "--redis", "off"]);
+        let process = Process::start(STORAGE, &args);
+        Self { _process: process, _dir: dir, _listen: listen, http }
+    }
 }
 
 impl Dev {
@@ -26,7 +55,8 @@ impl Dev {
             .stderr(writer)
             .spawn()
             .unwrap();
-        let mut dev = Self { child, said: BufReader::new(reader).lines(), banner: String::new() };
+        let mut dev =
+            Self { child, said: BufReader::new(reader).lines(), banner: String::new(), fourth: None };
         dev.banner = dev.type_in("");
         dev
     }
@@ -45,6 +75,10 @@ impl Dev {
         line.split_once(before).unwrap().1.split(|letter: char| !letter.is_ascii_digit()).next().unwrap()
     }
 
+    fn manager(&self) -> String {
+        format!("127.0.0.1:{}", self.port("manager ", "127.0.0.1:"))
+    }
+
     /// Runs a command in another terminal, with this cluster's ports in place of the usual ones.
     fn run(&self, command: &str) -> String {
         let redis = format!("redis-cli --no-raw -p {}", self.port("For Redis", "127.0.0.1:"));
@@ -53,11 +87,14 @@ impl Dev {
             let own = format!("127.0.0.1:{}/", self.port(&format!("node {node} "), "http://127.0.0.1:"));
             script = script.replace(&format!("localhost:840{node}/"), &own);
         }
+        if let Some(fourth) = &self.fourth {
+            script = script.replace("localhost:8404", &fourth.http.addr());
+        }
         assert!(!script.contains("localhost"), "{command} would reach another cluster");
         let programs = Path::new(STORAGE).parent().unwrap().display();
         let output = Command::new("sh")
             .args(["-c", &format!("exec 2>&1; PATH='{programs}':$PATH; {script}")])
-            .env("GTSTORE_MANAGER", format!("127.0.0.1:{}", self.port("manager ", "127.0.0.1:")))
+            .env("GTSTORE_MANAGER", self.manager())
             .output()
             .unwrap();
         String::from_utf8(output.stdout).unwrap()
@@ -66,8 +103,12 @@ impl Dev {
     /// What an example prints; `None` if it is no part of the session, or its program is not installed.
     fn play(&mut self, Example { prompt, command, output }: &Example) -> Option<String> {
         match (prompt.as_str(), command.split(' ').next().unwrap()) {
+            ("$", "gtstore-storage") if command.contains("--http-role follower") => {
+                self.fourth = Some(FourthNode::start(command, &self.manager()));
+                None
+            }
             ("$", _) if output.is_empty() || command.starts_with("gtstore dev") => None,
-            ("$", "gtstore") => Some(self.run(command)),
+            ("$", "gtstore" | "gtstore-load") => Some(self.run(command)),
             ("$", program @ ("curl" | "redis-cli")) => installed(program).map(|_| self.run(command)),
             ("127.0.0.1:7379>", _) => {
                 installed("redis-cli").map(|_| self.run(&format!("redis-cli -p 7379 {command}")))
@@ -92,12 +133,16 @@ impl Drop for Dev {
 /// A text without its layout, and with `#` for what differs from run to run.
 fn masked(text: &str) -> String {
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    // The short forms `--put` and `--get` name the coordinator as in `OK, server3`.
+    let text = (1..=3).fold(text, |text, node| text.replace(&format!(", server{node}"), ", server#"));
     let mut masked = String::new();
     for piece in text.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric());
         let is_number = word.chars().all(|letter| letter.is_ascii_hexdigit());
         let is_port = masked.ends_with("127.0.0.1:");
-        let is_coordinator = masked.ends_with("by node ") || masked.ends_with("by node #, ");
+        // `Dropped` ends the head of the table of hints, whose holder is the coordinator.
+        let is_coordinator =
+            ["by node ", "by node #, ", "Dropped "].iter().any(|before| masked.ends_with(*before));
         let differs =
             is_number && (word.len() >= 8 || is_port || is_coordinator || masked.ends_with("epoch "));
         masked += &if differs { piece.replacen(word, "#", 1) } else { piece.to_owned() };
@@ -115,12 +160,22 @@ fn fits(shown: &str, output: &str) -> bool {
 }
 
 fn replay(path: &str) {
-    let (mut dev, mut count, examples) = (Dev::start(), 0, Page::read(path).examples());
+    replay_page(&Page::read(path));
+}
+
+/// Replays one section of the page about Dynamo, in a cluster of its own.
+fn replay_dynamo(heading: &str) {
+    replay_page(&Page::read("docs/dynamo.md").section(heading));
+}
+
+fn replay_page(page: &Page) {
+    let (mut dev, mut count, examples) = (Dev::start(), 0, page.examples());
+    let path = page.path.display();
     assert!(examples.iter().any(|example| !example.output.is_empty()), "{path} shows no session");
     for example in examples {
         let Some(mut output) = dev.play(&example) else { continue };
         // A reader types slowly enough for the cluster to notice that a node has died or returned.
-        if example.command == "health" || example.output.contains("failed:") {
+        if ["health", "hints"].contains(&example.command.as_str()) || example.output.contains("failed:") {
             wait_until(&format!("{path}: {} prints {}", example.command, example.output), || {
                 output = dev.play(&example)?;
                 fits(&example.output, &output).then_some(())
@@ -138,6 +193,8 @@ fn a_wrong_output_does_not_fit() {
         "OK (by node 1, 2 of 3)\n...\nversion 123456789",
         "OK (by node 3, 3 of 3) a version 987654321"
     ));
+    assert!(fits("OK, server1", "OK, server3") && !fits("a, b, server1", "a, c, server1"));
+    assert!(fits("Dropped\n1 3 0", "Dropped\n2 3 0") && !fits("Dropped\n1 3 0", "Dropped\n1 3 1"));
     assert!(
         !fits("70", "71") && !fits("", "error") && !fits("a ... b ... c", "a c") && !fits("a ...", "b a")
     );
@@ -178,5 +235,24 @@ fn the_sessions_about_keyspaces_run() {
 fn the_sessions_of_other_protocols_run() {
     replay("docs/http.md");
     replay("docs/redis.md");
-    replay("src/cli/sharded/README.md");
+}
+
+#[test]
+fn the_session_of_the_original_client_and_its_benchmark_runs() {
+    replay_dynamo("The original client and its benchmark");
+}
+
+#[test]
+fn the_session_of_hints_and_siblings_runs() {
+    replay_dynamo("Hints and siblings");
+}
+
+#[test]
+fn the_session_of_the_sharded_prompt_and_erasure_runs() {
+    replay_dynamo("The sharded prompt and erasure");
+}
+
+#[test]
+fn the_session_of_the_two_phase_commit_store_runs() {
+    replay_dynamo("The two-phase-commit store");
 }

@@ -1,4 +1,4 @@
-//! The routes of two earlier key-value stores, for their clients. `README.md` describes them.
+//! The routes of two earlier key-value stores, for their clients. `docs/reference/earlier-stores.md` describes them.
 //!
 //! | file | owns |
 //! |---|---|
