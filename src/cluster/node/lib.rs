@@ -49,6 +49,8 @@ mod returning;
 mod routes;
 mod seals;
 mod status;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod timekeeping;

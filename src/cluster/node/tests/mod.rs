@@ -32,6 +32,7 @@ mod transfer;
 use super::base::NO_ROW;
 use super::identity::Identity;
 use super::io::{Input, Lane, Output};
+pub(super) use super::testing::{CLUSTER, options, settled, table};
 use super::{Node, Options};
 use bytes::Bytes;
 use gtstore_engine::testing::SimDisk;
@@ -41,8 +42,8 @@ use gtstore_protocol::machine::Machine;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{Member, MemberState, Slot, Table};
 use gtstore_protocol::types::{
-    Actor, ClientId, ClusterId, ConnId, DiskUuid, Dot, Epoch, Fence, Incarnation, Instant, Key, KeyspaceId,
-    Lived, NodeId, Now, OpId, RequestId, SectorId, Stamp, WallMs,
+    Actor, ClientId, ConnId, DiskUuid, Dot, Epoch, Fence, Incarnation, Instant, Key, KeyspaceId, Lived,
+    NodeId, Now, OpId, RequestId, SectorId, Stamp, WallMs,
 };
 use gtstore_protocol::version::{Content, Context, Object, Replaces, Sibling, VersionVector};
 use gtstore_protocol::wire::client::{
@@ -55,7 +56,6 @@ use gtstore_protocol::wire::peer::{
     ReadReply, ReapReply, Records, Refusal, TimeLeft, TransferRole,
 };
 
-const CLUSTER: ClusterId = ClusterId(7);
 const CLIENT: ConnId = ConnId(1);
 
 /// Clients get the `right` answers in a scenario, and the `wrong` ones if the bug is planted.
@@ -244,67 +244,9 @@ fn forward(time_left: TimeLeft, keyspace: KeyspaceId, request: DataRequest) -> P
     }
 }
 
-/// The options of the node under test, which listens at `addr`.
-pub(super) fn options(addr: &str) -> Options {
-    Options {
-        addr: addr.to_owned(),
-        client_addr: None,
-        redis_addr: None,
-        machine: String::new(),
-        zone: String::new(),
-        weight: 100,
-        manual: false,
-        leave_on_stop: false,
-        transfer_bytes_per_second: 0,
-        cache_bytes: 1 << 20,
-        segment_bytes: 64 << 10,
-        scrub_bytes_per_second: 0,
-        classes: gtstore_values::events::Classes::default(),
-        page_bytes: gtstore_values::limits::PAGE_BYTES,
-        step_bytes: gtstore_protocol::limits::STEP_BYTES_MAX,
-        runs_scripts: true,
-        script_clock: None,
-        hint_bytes_max: 4096,
-        compare_every_ms: 10_000,
-        reap_after_ms: 3000,
-        drop_every_ms: 30_000,
-        allow_fault_injection: true,
-        garbage_bytes: 0,
-        disk_reserve_bytes: 1000,
-        budget: Default::default(),
-        chance: 1,
-        boot_id: 1,
-        planted: Planted::NONE,
-    }
-}
-
-/// A table of this epoch with four members and one sector, which has these replica slots.
-pub(super) fn table(epoch: u64, slots: Vec<Slot>) -> Table {
-    let mut table = Table::new(CLUSTER, 3, 1);
-    table.epoch = Epoch(epoch);
-    for id in 1..=4u32 {
-        let member = Member {
-            addr: format!("node{id}"),
-            disk_uuid: DiskUuid(u128::from(id)),
-            zone: String::new(),
-            weight: 100,
-            state: MemberState::Normal,
-        };
-        table.members.insert(NodeId(id), member);
-    }
-    table.next_node = NodeId(5);
-    table.sectors[0].conf_epoch = Epoch(epoch);
-    table.sectors[0].slots = slots;
-    table
-}
-
 /// The shard of the test's key, under the configuration of epoch 1.
 fn place() -> Place {
     Place { keyspace: KeyspaceId(0), sector: SectorId(0), conf_epoch: Epoch(1) }
-}
-
-pub(super) fn settled(nodes: &[u32]) -> Vec<Slot> {
-    nodes.iter().map(|&node| Slot::Settled(NodeId(node))).collect()
 }
 
 fn terms() -> Terms {
