@@ -12,7 +12,7 @@ use gtstore_protocol::machine::Machine;
 use gtstore_protocol::ring::{
     Durability, Keyspace, KeyspaceSettings, Level, LostCopies, Member, Slot, Table,
 };
-use gtstore_protocol::types::{ConnId, DiskUuid, Epoch, Instant, KeyspaceId, NodeId, Now, RequestId, WallMs};
+use gtstore_protocol::types::{ConnId, DiskUuid, Instant, KeyspaceId, NodeId, Now, RequestId, WallMs};
 use gtstore_protocol::wire::backup::BackupReply;
 use gtstore_protocol::wire::client::{ClientReply, DataResult, Reason, Rejection};
 use gtstore_protocol::wire::encode_table;
@@ -26,7 +26,8 @@ use std::sync::Arc;
 pub const KEYSPACE: &str = "strong";
 /// The connection on which clients' requests arrive. A peer's connection is numbered by the peer's node id.
 pub const CALLER: ConnId = ConnId(100);
-const STEP_MS: u64 = 10;
+/// The step in which time passes, in milliseconds.
+pub const STEP_MS: u64 = 10;
 
 /// The kind of a message between nodes. A test passes `hold` a rule that delays messages by kind, sender and receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,6 +63,10 @@ pub struct Host {
     /// The number of values that the host's disk was asked for.
     pub reads: usize,
     pub clock_error_ms: i64,
+    /// The inputs that wait while the node is paused; `None` while it runs.
+    waiting: Option<Vec<Input>>,
+    /// If this is set, it collects the node's outputs for its clients and ports, and the cluster records none of them.
+    pub for_ports: Option<Vec<Output>>,
 }
 
 /// The nodes, numbered from 1, and what they have told their clients and the manager.
@@ -109,8 +114,9 @@ impl Host {
         // The first boot derives the disk's id from this seed. Later boots need other seeds, or a node that is restored
         // from a snapshot would repeat an incarnation.
         let chance = u128::from(id) + u128::from(boot_id - 1) * 0x9e37_79b9_7f4a_7c15;
-        let addr = format!("node{id}");
-        let node = Node::open(&mut disk, Options { chance, boot_id, addr, ..common.clone() }).unwrap();
+        let (addr, redis_addr) = (format!("node{id}"), Some(format!("node{id}:6379")));
+        let node =
+            Node::open(&mut disk, Options { chance, boot_id, addr, redis_addr, ..common.clone() }).unwrap();
         Self {
             node,
             disk,
@@ -120,7 +126,14 @@ impl Host {
             is_rotten: false,
             reads: 0,
             clock_error_ms: 0,
+            waiting: None,
+            for_ports: None,
         }
+    }
+
+    /// Whether the node is neither paused nor killed.
+    pub fn runs(&self) -> bool {
+        self.waiting.is_none()
     }
 }
 
@@ -136,10 +149,11 @@ impl Cluster {
         let ids: Vec<u32> = (1..=nodes).collect();
         let hosts: BTreeMap<u32, Host> =
             ids.iter().map(|&id| (id, Host::boot(id, SimDisk::default(), 1, &options))).collect();
-        let slots = n.max(3);
+        let slots = n.max(nodes.min(3) as u8);
         let mut table = Table {
             level: Level::NEWEST,
             n: slots,
+            keyspaces: Table::new(CLUSTER, slots.min(3), 1).keyspaces,
             next_node: NodeId(nodes + 1),
             ..table(1, settled(&ids[..slots.into()]))
         };
@@ -220,6 +234,29 @@ impl Cluster {
         self.hold(|_| false);
     }
 
+    /// Stops a node's process. Its links stay open, and its inputs wait.
+    pub fn pause(&mut self, id: u32) {
+        self.host(id).waiting.get_or_insert_default();
+    }
+
+    /// Lets a paused node go on, with the inputs that have waited.
+    pub fn resume(&mut self, id: u32) {
+        let waiting = self.host(id).waiting.take().unwrap();
+        self.turn(id, waiting);
+        self.settle();
+    }
+
+    /// Ends a node's process, which closes its links. [`cut_power`](Self::cut_power) starts it again, without links.
+    pub fn kill(&mut self, id: u32) {
+        self.pause(id);
+        self.cut_off(id);
+    }
+
+    /// Breaks all links of a node.
+    pub fn cut_off(&mut self, id: u32) {
+        self.set_links(self.links.iter().copied().filter(|&(from, to)| from != id && to != id).collect());
+    }
+
     /// A node loses what it has not synced, starts again, and gets its links back.
     pub fn cut_power(&mut self, id: u32) {
         self.start_from(id, self.snapshot(id));
@@ -233,7 +270,7 @@ impl Cluster {
     /// A node ends, starts again on this disk, and gets its links back.
     pub fn start_from(&mut self, id: u32, disk: SimDisk) {
         let links = self.links.clone();
-        self.set_links(links.iter().copied().filter(|&(from, to)| from != id && to != id).collect());
+        self.cut_off(id);
         self.hosts.insert(id, Host::boot(id, disk, self.hosts[&id].boot_id + 1, &self.options));
         self.join(id);
         self.set_links(links);
@@ -266,7 +303,8 @@ impl Cluster {
     pub fn jump(&mut self, ms: u64) {
         self.now_ms += ms;
         for id in 1..=self.hosts.len() as u32 {
-            if self.hosts[&id].node.deadline().is_some_and(|at| at <= self.now().mono) {
+            let host = &self.hosts[&id];
+            if host.runs() && host.node.deadline().is_some_and(|at| at <= self.now().mono) {
                 self.tell(id, Input::Tick);
             }
         }
@@ -285,10 +323,18 @@ impl Cluster {
 
     /// Gives a node one input in a turn of its own.
     pub fn tell(&mut self, id: u32, input: Input) {
+        self.turn(id, [input]);
+    }
+
+    /// Gives a node these inputs in one turn. The messages that it sends are in flight afterwards.
+    pub fn turn(&mut self, id: u32, inputs: impl IntoIterator<Item = Input>) {
         let (mut now, mut out, repairs) = (self.now(), Vec::new(), self.repairs);
         let host = self.host(id);
+        if let Some(waiting) = &mut host.waiting {
+            return waiting.extend(inputs);
+        }
         now.wall.0 = now.wall.0.saturating_add_signed(host.clock_error_ms);
-        for input in [input, Input::TurnEnd { is_calm: true }] {
+        for input in inputs.into_iter().chain([Input::TurnEnd { is_calm: true }]) {
             host.node.handle(now, input, &mut out);
             // A test that blocks anti-entropy would leave a restarted node behind for ever. So clear the flag, and let
             // the node lead at once.
@@ -326,7 +372,8 @@ impl Cluster {
         self.settle();
     }
 
-    fn settle(&mut self) {
+    /// Delivers messages until only held ones are in flight. No time passes.
+    pub fn settle(&mut self) {
         while let Some(at) = self.in_flight.iter().position(|entry| !(self.is_held)(entry.0)) {
             let ((_, _, to), input) = self.in_flight.remove(at);
             self.tell(to, input);
@@ -354,6 +401,16 @@ impl Cluster {
         self.host(id).reads += usize::from(matches!(output, Output::Read(ReadRequest::Value(_))));
         let (from, own) = (NodeId(id), (Kind::Other, id, id));
         match output {
+            Output::Reply { .. }
+            | Output::Page { .. }
+            | Output::Names { .. }
+            | Output::Flushed { .. }
+            | Output::Channels(_)
+            | Output::Woken(_)
+                if let Some(for_ports) = &mut self.host(id).for_ports =>
+            {
+                for_ports.push(output);
+            }
             Output::PeerReply { conn: CALLER, request, message: PeerReply::Forwarded(reply) }
             | Output::Reply { request, message: ClientReply::Data(reply), .. } => {
                 self.results.insert(request, reply.result);

@@ -5,7 +5,7 @@
 
 mod cluster;
 
-pub use cluster::{CALLER, Cluster, Host, KEYSPACE, Kind, Label};
+pub use cluster::{CALLER, Cluster, Host, KEYSPACE, Kind, Label, STEP_MS};
 
 use crate::Options;
 use gtstore_protocol::mutant::Planted;
