@@ -21,12 +21,12 @@ use bytes::Bytes;
 use gtstore_engine::testing::SimDisk;
 use gtstore_engine::{DiskEvent, DiskRequest, ReadDone, ReadFault, ReadRequest};
 use gtstore_node::io::{Input, Lane, Output};
+use gtstore_node::testing::{self, CLUSTER};
 use gtstore_node::{Node, Options};
 use gtstore_protocol::machine::Machine;
-use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Durability, Member, MemberState, Slot, Table};
 use gtstore_protocol::types::{
-    ClientId, ClusterId, ConnId, DiskUuid, Epoch, Instant, Key, NodeId, Now, OpId, RequestId, Stamp, WallMs,
+    ClientId, ConnId, DiskUuid, Epoch, Instant, Key, NodeId, Now, OpId, RequestId, Stamp, WallMs,
 };
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, Terms, Write};
@@ -41,7 +41,6 @@ use std::time::Duration;
 
 const NODES: usize = 3;
 const SECTORS: u16 = 1024;
-const CLUSTER: ClusterId = ClusterId(7);
 const VALUE_BYTES: usize = 100;
 /// Connections of clients to each node.
 const CLIENTS: usize = 16;
@@ -183,34 +182,14 @@ struct Cluster {
 impl Cluster {
     fn new() -> Self {
         let options = |id: usize| Options {
-            addr: format!("node{id}"),
-            client_addr: None,
-            redis_addr: None,
-            machine: String::new(),
-            zone: String::new(),
-            weight: 100,
-            manual: false,
-            leave_on_stop: false,
-            transfer_bytes_per_second: 0,
             cache_bytes: 4 << 30,
             segment_bytes: 1 << 40,
-            scrub_bytes_per_second: 0,
-            classes: gtstore_values::events::Classes::default(),
-            page_bytes: gtstore_values::limits::PAGE_BYTES,
-            step_bytes: gtstore_protocol::limits::STEP_BYTES_MAX,
-            runs_scripts: true,
-            script_clock: None,
-            hint_bytes_max: 4096,
             compare_every_ms: 0,
             reap_after_ms: 600_000,
-            drop_every_ms: 30_000,
             allow_fault_injection: false,
-            garbage_bytes: 0,
             disk_reserve_bytes: 0,
-            budget: Default::default(),
             chance: id as u128,
-            boot_id: 1,
-            planted: Planted::NONE,
+            ..testing::options(&format!("node{id}"))
         };
         let open = |id| Node::open(&mut SimDisk::default(), options(id)).unwrap();
         let mut cluster = Self {

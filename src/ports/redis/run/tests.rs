@@ -2,30 +2,15 @@
 
 use super::*;
 use bytes::Bytes;
-use gtstore_engine::testing::SimDisk;
-use gtstore_engine::{DiskEvent, LogWriter};
-use gtstore_node::Node;
 use gtstore_node::io::{Input, Output};
-use gtstore_protocol::machine::Machine;
-use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::{
-    Durability, KeyspaceSettings, Member, MemberState, Placement, Sector, Slot, Table,
-};
-use gtstore_protocol::types::{ClientId, ClusterId, ConnId, DiskUuid, Epoch, NodeId, Now, WallMs};
+use gtstore_node::testing::{Cluster, options};
+use gtstore_protocol::ring::{Durability, KeyspaceSettings, Placement};
+use gtstore_protocol::types::{ClientId, ConnId};
 use gtstore_protocol::wire::client::{ClientReply, DataRequest, Provenance};
-use gtstore_protocol::wire::encode_table;
-use gtstore_protocol::wire::manager::ManagerToNode;
-
-const ME: NodeId = NodeId(1);
-const CLUSTER: ClusterId = ClusterId(7);
 
 struct Stage {
     runner: Runner,
-    node: Node,
-    disk: SimDisk,
-    writer: LogWriter,
-    table: Table,
-    now_ms: u64,
+    cluster: Cluster,
     /// Requests of the runner that the node has not been given yet.
     sent: Vec<LocalRequest>,
     /// The outcomes of the jobs, in the order in which they ended.
@@ -38,41 +23,26 @@ impl Stage {
     }
 
     fn within(budget: Budget) -> Self {
-        let mut disk = SimDisk::default();
-        let mut stage = Self {
+        let options =
+            gtstore_node::Options { budget, cache_bytes: 32 << 20, segment_bytes: 1 << 20, ..options("") };
+        let mut cluster = Cluster::begin_with((1, 1), Durability::Os, options, |table| {
+            table.create_keyspace("redis-0", KeyspaceSettings::strong(1, Durability::Os)).unwrap();
+        });
+        cluster.host(1).for_ports = Some(Vec::new());
+        Self {
             runner: Runner::new(Options {
                 id: ClientId(1 << 64),
                 durability: Durability::Os,
                 placement: Placement::Spread,
             }),
-            node: Node::open(
-                &mut disk,
-                gtstore_node::Options { budget, cache_bytes: 32 << 20, ..node_options() },
-            )
-            .unwrap(),
-            disk,
-            writer: LogWriter::default(),
-            table: table(),
-            now_ms: 1000,
+            cluster,
             sent: Vec::new(),
             outcomes: Vec::new(),
-        };
-        stage.tell_node(Input::Manager(ManagerToNode::Joined { node: ME, cluster_id: CLUSTER }));
-        stage.publish_table();
-        stage
-    }
-
-    fn now(&self) -> Now {
-        Now { mono: Instant(self.now_ms * 1000), wall: WallMs(1_700_000_000_000 + self.now_ms) }
+        }
     }
 
     fn check(&self) {
         assert_eq!(self.runner.check_invariants(), Ok(()));
-    }
-
-    fn publish_table(&mut self) {
-        self.table.epoch.0 += 1;
-        self.tell_node(Input::Manager(ManagerToNode::Table(encode_table(&self.table))));
     }
 
     fn submit(&mut self, conn: u64, job: Job) {
@@ -82,7 +52,7 @@ impl Stage {
 
     /// Lets the runner do all that is due.
     fn advance(&mut self) {
-        while let Some(request) = self.runner.advance(&Local::of(&self.node, self.now())) {
+        while let Some(request) = self.runner.advance(&Local::of(self.cluster.node(1), self.cluster.now())) {
             self.sent.push(request);
             self.check();
         }
@@ -91,36 +61,21 @@ impl Stage {
         self.check();
     }
 
-    /// Gives the node an input, and carries out all that follows from it.
-    fn tell_node(&mut self, input: Input) {
-        let mut outputs = Vec::new();
-        self.node.handle(self.now(), input, &mut outputs);
-        outputs.into_iter().for_each(|output| self.carry_out(output));
-    }
-
-    fn carry_out(&mut self, output: Output) {
-        match output {
-            Output::Answers(answers) => answers.to.iter().for_each(|to| self.carry_out(answers.decoded(to))),
-            Output::Reply { request, message: ClientReply::Data(reply), .. } => {
-                self.runner.on_reply(request, &reply);
-            }
-            Output::Page { request, page } => self.runner.on_page(request, page),
-            Output::Disk(request) => self.writer.write(&mut self.disk, &request).unwrap(),
-            _ => {}
-        }
-        self.check();
-    }
-
     /// The node serves the requests that were sent, and 20 ms pass.
     fn serve(&mut self) {
-        for request in std::mem::take(&mut self.sent) {
-            self.tell_node(Input::Local(request));
+        self.cluster.turn(1, self.sent.drain(..).map(Input::Local));
+        self.cluster.settle();
+        self.cluster.jump(20);
+        for output in self.cluster.host(1).for_ports.replace(Vec::new()).unwrap() {
+            match output {
+                Output::Reply { request, message: ClientReply::Data(reply), .. } => {
+                    self.runner.on_reply(request, &reply);
+                }
+                Output::Page { request, page } => self.runner.on_page(request, page),
+                _ => {}
+            }
+            self.check();
         }
-        self.tell_node(Input::TurnEnd { is_calm: true });
-        self.writer.sync(&mut self.disk).unwrap();
-        self.tell_node(Input::Disk(DiskEvent::Synced(self.writer.synced())));
-        self.now_ms += 20;
-        self.tell_node(Input::Tick);
     }
 
     /// Refuses the reads and writes that were sent, in the place of the node. Each refusal arrives twice.
@@ -157,55 +112,6 @@ impl Stage {
         stage.advance();
         stage
     }
-}
-
-fn node_options() -> gtstore_node::Options {
-    gtstore_node::Options {
-        addr: "node1".to_owned(),
-        client_addr: None,
-        redis_addr: None,
-        machine: String::new(),
-        zone: String::new(),
-        weight: 100,
-        manual: false,
-        leave_on_stop: false,
-        transfer_bytes_per_second: 0,
-        cache_bytes: 1 << 20,
-        segment_bytes: 1 << 20,
-        scrub_bytes_per_second: 0,
-        classes: gtstore_values::events::Classes::default(),
-        page_bytes: gtstore_values::limits::PAGE_BYTES,
-        step_bytes: gtstore_protocol::limits::STEP_BYTES_MAX,
-        runs_scripts: true,
-        script_clock: None,
-        hint_bytes_max: 4096,
-        compare_every_ms: 10_000,
-        reap_after_ms: 3000,
-        drop_every_ms: 30_000,
-        allow_fault_injection: false,
-        garbage_bytes: 0,
-        disk_reserve_bytes: 0,
-        budget: Default::default(),
-        chance: 1,
-        boot_id: 1,
-        planted: Planted::NONE,
-    }
-}
-
-/// One node with one sector, and database 0.
-fn table() -> Table {
-    let mut table = Table::new(CLUSTER, 1, 1);
-    let member = Member {
-        addr: "node1".to_owned(),
-        disk_uuid: DiskUuid(1),
-        zone: String::new(),
-        weight: 100,
-        state: MemberState::Normal,
-    };
-    table.members.insert(ME, member);
-    table.sectors = vec![Sector { conf_epoch: Epoch(1), slots: vec![Slot::Settled(ME)] }];
-    table.create_keyspace("redis-0", KeyspaceSettings::strong(1, Durability::Os)).unwrap();
-    table
 }
 
 fn call(line: &str) -> Call {
@@ -274,7 +180,7 @@ fn lone_writes_that_overtake_each_other_at_one_key_all_take_effect() {
     stage.finish(1);
     for conn in 1..=2 {
         stage.submit(conn, commands(&["INCR a"]));
-        stage.now_ms += 5;
+        stage.cluster.jump(5);
         stage.advance();
     }
     assert_eq!(stage.sent.len(), 2);
@@ -350,7 +256,7 @@ fn entries_are_the_last_reply_if_the_outcome_for_a_later_stream_is_unknown() {
         stage.submit(0, Job::Abandon);
         let has_ended = (0..2000).any(|_| {
             stage.refuse(reason);
-            stage.now_ms += 20;
+            stage.cluster.jump(20);
             stage.advance();
             !stage.outcomes.is_empty()
         });
@@ -379,13 +285,12 @@ fn every_job_ends_despite_refusals_timeouts_abandoning_and_new_tables() {
                 24..33 => stage.serve(),
                 33..37 => stage.refuse(reasons[random.draw() as usize % reasons.len()]),
                 37 => stage.submit(random.draw() % 4, Job::Abandon),
-                38 => stage.now_ms += 1500,
-                _ => {
-                    let (id, _) = stage.table.keyspace("redis-0").unwrap();
+                38 => stage.cluster.jump(1500),
+                _ => stage.cluster.change_table(|table| {
+                    let (id, _) = table.keyspace("redis-0").unwrap();
                     // The table refuses this while too many old keyspaces drain.
-                    let _ = stage.table.replace_keyspace(id);
-                    stage.publish_table();
-                }
+                    let _ = table.replace_keyspace(id);
+                }),
             }
         }
         stage.finish(jobs);
