@@ -16,6 +16,8 @@ mod access;
 mod activity;
 mod history;
 mod relayed;
+#[cfg(test)]
+mod tests;
 mod visiting;
 mod watching;
 

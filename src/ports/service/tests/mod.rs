@@ -1,0 +1,8 @@
+//! Real nodes with their ports and clients, on a virtual clock. These tests keep the promises that depend on timing,
+//! which tests with processes cannot keep on a busy machine.
+
+mod batches;
+mod sentinel;
+mod stage;
+mod tracking;
+mod watches;
