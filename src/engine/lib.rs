@@ -25,7 +25,7 @@
 //! | `upkeep/` | compaction, purges, scrub, salvage, expiry, deleted keyspaces |
 //! | `inspect` | offline checks and dumps |
 //! | `lookup`, `shard_map` | maps for the hot paths, here and in the crates above |
-//! | `testing/` | an in-memory disk and seeded random numbers, with the feature `testing` |
+//! | `testing/` | an in-memory disk and seeded random numbers, for tests and the simulator |
 
 mod changes;
 mod commit;
@@ -46,7 +46,6 @@ mod settings;
 pub mod shard_map;
 mod shards;
 mod storage;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;
