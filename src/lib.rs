@@ -1,4 +1,4 @@
-//! The client library of GTStore, a distributed, replicated key-value store in the Dynamo family.
+//! The client library of GTStore, a replicated, Dynamo-style key-value store for Redis applications.
 //!
 //! The whole library is the [`client`] module. Start with [`client::Store`], a blocking client that needs no
 //! async runtime.

@@ -15,7 +15,7 @@ use layout::{Block, blocks, render};
 /// Columns for a command's synopsis in the overview. A longer one gets a line of its own.
 const SYNOPSIS_COLUMNS: usize = 26;
 
-const ABOUT: &str = "a distributed, replicated key-value store";
+const ABOUT: &str = "a replicated, Dynamo-style key-value store for Redis applications";
 const USAGE: [&str; 2] =
     ["gtstore [OPTIONS] COMMAND [ARGUMENTS]", "gtstore help [COMMAND|commands|options|all]"];
 
