@@ -3,13 +3,13 @@
 #
 #   bench/smoke.sh [WORD]      all of them, or those whose command has this word
 #
-# It uses the programs of `cargo test`, and builds the benches in that profile. Needs python3. What needs Redis, etcd,
+# It builds the programs and the benches in the profile `ci`, as .ci/run does. Needs python3. What needs Redis, etcd,
 # valgrind or Docker is left out where that is not installed. bench/overload.sh and bench/memory-limit.py have no short
 # form, and are not run.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-export GTSTORE_BIN=${CARGO_TARGET_DIR:-target}/debug GTSTORE_BENCH_SMOKE=1
-built=$(cargo test --locked --color never --no-run --bench peers --bench planner --bench node 2>&1) ||
+export GTSTORE_BIN=${CARGO_TARGET_DIR:-target}/ci GTSTORE_BENCH_SMOKE=1
+built=$(cargo test --locked --profile ci --color never --no-run --bench peers --bench planner --bench node 2>&1) ||
   { echo "$built" >&2; exit 1; }
 # In memory a busy disk fails no request.
 if [ -z "${TMPDIR-}" ] && grep ' /dev/shm ' /proc/mounts | grep -qv noexec &&

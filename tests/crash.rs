@@ -8,6 +8,7 @@ fn settings(seed: u64) -> CrashSettings {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn two_thousand_crash_points_lose_nothing_that_was_acknowledged() {
     let (mut points, mut compacted) = (0, 0);
     for seed in 0.. {
@@ -23,6 +24,7 @@ fn two_thousand_crash_points_lose_nothing_that_was_acknowledged() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn no_flipped_byte_makes_it_panic_or_serve_what_was_not_written() {
     let report = flip_sweep(CrashSettings { turns: 60, ..settings(1) });
     assert_eq!(report.broken, None);

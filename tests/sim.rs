@@ -1,11 +1,12 @@
 //! The simulator: the first seeds of each scenario keep every promise, a seed is one run, and every planted bug is
-//! caught. `.ci/run` sweeps more seeds. A failing seed prints the line that replays it.
+//! caught. A plain `cargo test` is unoptimised, and so runs only one seed of the main scenarios.
+//! `tools/check-release.sh` sweeps more seeds. A failing seed prints the line that replays it.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test says what failed by panicking")]
 
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_sim::Scenario::{self, *};
-use gtstore_sim::catches::{CATCHES, SEEDS_MAX};
+use gtstore_sim::catches::{CATCHES, Catch, SEEDS_MAX};
 use gtstore_sim::overload::{Yield, overload};
 use gtstore_sim::scale::measure;
 use gtstore_sim::{
@@ -27,9 +28,22 @@ fn sweep(scenario: Scenario, seeds: impl IntoIterator<Item = u64>) {
     }
 }
 
+#[test]
+fn one_seed_of_each_main_scenario_keeps_every_promise() {
+    for scenario in [Eventual, Strong, Transactions, Redis, Backups, Managers] {
+        sweep(scenario, [0]);
+    }
+}
+
+#[test]
+fn the_first_planted_bug_is_caught() {
+    assert!(is_caught(&CATCHES[0]), "{:?}", CATCHES[0]);
+}
+
 macro_rules! sweeps {
     ($($test:ident: $scenario:ident, $seeds:expr;)*) => {$(
         #[test]
+        #[ignore = "slow without optimisation"]
         fn $test() {
             sweep($scenario, $seeds);
         }
@@ -58,6 +72,7 @@ sweeps! {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn every_promise_is_kept_while_placements_change() {
     sweep(Placements, 0..6);
     for scenario in [Redis, Backups] {
@@ -66,6 +81,7 @@ fn every_promise_is_kept_while_placements_change() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn every_promise_is_kept_while_the_number_of_copies_changes() {
     sweep(Copies, 0..10);
     for scenario in [Redis, Backups, Watches, Erasures] {
@@ -74,6 +90,7 @@ fn every_promise_is_kept_while_the_number_of_copies_changes() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn the_same_seed_is_the_same_run() {
     for (seed, scenario) in [(1, Eventual), (2, Eventual), (3, Strong), (4, Strong), (5, Transactions)] {
         let (first, second) = (report(scenario, seed), report(scenario, seed));
@@ -84,6 +101,7 @@ fn the_same_seed_is_the_same_run() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn thirty_nodes_settle_after_every_change_and_are_told_of_what_changed_alone() {
     const SECTORS: u16 = 1024;
     let cost = measure(1, 30, SECTORS, Planted::NONE).unwrap();
@@ -99,6 +117,7 @@ fn thirty_nodes_settle_after_every_change_and_are_told_of_what_changed_alone() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_cluster_that_is_asked_for_three_times_its_peak_does_most_of_that_in_time() {
     // One run's goodput varies between two thirds of the peak and nearly all of it.
     let runs: Vec<(Yield, Yield)> = (1..=7).map(|seed| overload(seed, Planted::NONE).unwrap()).collect();
@@ -113,6 +132,7 @@ fn a_cluster_that_is_asked_for_three_times_its_peak_does_most_of_that_in_time() 
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn runs_are_stormy_and_mostly_answered() {
     let reports: Vec<Report> = (0..20).map(|seed| report(Eventual, seed)).collect();
     let calls: usize = reports.iter().map(|report| report.ops).sum();
@@ -125,6 +145,7 @@ fn runs_are_stormy_and_mostly_answered() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn many_seeds_have_a_strong_keyspace_that_mostly_answers_and_is_seldom_excused() {
     let reports: Vec<StrongReport> = (0..30).filter_map(|seed| report(Drawn, seed).strong).collect();
     let sum = |of: fn(&StrongReport) -> usize| reports.iter().map(of).sum::<usize>();
@@ -137,6 +158,7 @@ fn many_seeds_have_a_strong_keyspace_that_mostly_answers_and_is_seldom_excused()
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn transactions_mostly_answer_and_are_seldom_excused() {
     let reports: Vec<TransactionReport> =
         (0..12).filter_map(|seed| report(Transactions, seed).transactions).collect();
@@ -151,6 +173,7 @@ fn transactions_mostly_answer_and_are_seldom_excused() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn redis_commands_keep_their_promises_and_are_mostly_answered() {
     let (mut answered, mut others) = (0, 0);
     for seed in 0..30 {
@@ -162,18 +185,20 @@ fn redis_commands_keep_their_promises_and_are_mostly_answered() {
     assert!(answered > others && others > 0, "{answered} answered, {others} not");
 }
 
-/// Plants each bug of these scenarios, and searches for a seed that catches it.
+/// Plants a bug, and searches for a seed that catches it.
 #[allow(clippy::print_stdout, reason = "`--show-output` prints the seeds that are outdated in the table")]
-fn catch_all(scenarios: &[Scenario]) {
-    let mut escaped = Vec::new();
-    for catch in CATCHES.iter().filter(|catch| scenarios.contains(&catch.scenario)) {
-        let mut seeds = (catch.seed..SEEDS_MAX).chain(0..catch.seed);
-        match seeds.find(|&seed| catch.is_made_by(seed, Planted::one(catch.mutant))) {
-            Some(seed) if seed == catch.seed => {}
-            Some(seed) => println!("{:?} is now caught by seed {seed}", catch.mutant),
-            None => escaped.push(catch.mutant),
-        }
+fn is_caught(catch: &Catch) -> bool {
+    let mut seeds = (catch.seed..SEEDS_MAX).chain(0..catch.seed);
+    let found = seeds.find(|&seed| catch.is_made_by(seed, Planted::one(catch.mutant)));
+    if let Some(seed) = found.filter(|&seed| seed != catch.seed) {
+        println!("{:?} is now caught by seed {seed} of {:?}", catch.mutant, catch.scenario);
     }
+    found.is_some()
+}
+
+fn catch_all(scenarios: &[Scenario]) {
+    let catches = CATCHES.iter().filter(|catch| scenarios.contains(&catch.scenario));
+    let escaped = Vec::from_iter(catches.filter(|catch| !is_caught(catch)).map(|catch| catch.mutant));
     assert_eq!(escaped, [], "nothing noticed these in {SEEDS_MAX} seeds; give each a scripted scenario");
 }
 
@@ -181,6 +206,7 @@ macro_rules! catches {
     ($($test:ident: $($scenario:ident),*;)*) => {
         $(
             #[test]
+            #[ignore = "slow without optimisation"]
             fn $test() {
                 catch_all(&[$($scenario),*]);
             }

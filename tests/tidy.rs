@@ -186,6 +186,20 @@ fn tests_wait_on_conditions() {
     report("a test pauses only inside a helper named for polling or waiting on a condition", &broken);
 }
 
+/// `stopwatch` fails a test that does not run alone, so other tests cannot bound wall time.
+#[test]
+fn system_tests_read_the_clock_through_the_gate() {
+    let is_test = |source: &&Source| {
+        source.path.starts_with("tests/system/") && !source.path.starts_with("tests/system/common/")
+    };
+    let mut broken = Vec::new();
+    for source in sources().iter().filter(is_test) {
+        let readings = source.code().filter(|(_, line)| has_path(line, "Instant::now"));
+        broken.extend(readings.map(|(number, _)| format!("{}:{number}", source.path)));
+    }
+    report("bound wall time with `stopwatch` in a `#[test(alone)]`, and let time pass with `Timer`", &broken);
+}
+
 #[test]
 fn the_page_of_the_library_lists_every_method_of_the_blocking_client() {
     let page = include_str!("../docs/client.md");

@@ -3,7 +3,7 @@
 # there. Ruby's comes from `gem install redis` or `apt-get install ruby-redis`.
 #
 #   tests/redis-clients/install.sh [python3] [npm] [cargo]      all three if none is named
-#   cargo test --test system redis::stock
+#   cargo test --profile ci --test system redis::stock -- --ignored
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 into=$PWD/target/redis-clients

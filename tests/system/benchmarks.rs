@@ -21,7 +21,7 @@ fn benchmarks_in(text: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn continuous_integration_runs_every_benchmark_that_the_docs_name() {
+fn the_checks_before_a_release_run_every_benchmark_that_the_docs_name() {
     let read = |path: &Path| fs::read_to_string(path).unwrap();
     let (mut paths, mut docs) =
         (["README.md", "bench/README.md", "docs"].map(PathBuf::from).to_vec(), String::new());
@@ -36,7 +36,7 @@ fn continuous_integration_runs_every_benchmark_that_the_docs_name() {
     let list = smoke.split_once("benchmarks=(\n").unwrap().1.split_once("\n)").unwrap().0;
     let lines: Vec<&str> = list.lines().filter(|line| !line.trim_start().starts_with('#')).collect();
     let mut run = benchmarks_in(&lines.join("\n"));
-    assert!(read(Path::new(".ci/run")).lines().any(|line| line == "bench/smoke.sh"));
+    assert!(read(Path::new("tools/check-release.sh")).lines().any(|line| line.ends_with(" bench/smoke.sh")));
     // The second takes both cores, and so would starve the others.
     run.extend(["bench/smoke.sh", "bench/overload.sh"].map(str::to_owned));
     let named = benchmarks_in(&(docs + &read(Path::new("bench/run"))));

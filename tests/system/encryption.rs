@@ -25,7 +25,7 @@ fn large() -> String {
     (0..120_000).map(|at| format!("{at:07},")).collect()
 }
 
-#[test]
+#[test(story)]
 fn the_library_logs_in_with_every_store_that_it_makes() {
     let (cluster, token, trust) = with_token(3);
     cluster.create_strong("locks", Durability::Os);

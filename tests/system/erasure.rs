@@ -139,7 +139,7 @@ fn it_reaches_what_pipelines_have_written_and_leaves_the_other_keys_of_their_fra
     assert_gone(&cluster);
 }
 
-#[test]
+#[test(story)]
 fn it_reaches_a_deleted_keyspace_of_the_same_name() {
     let cluster = Cluster::with_node_args(1, 1, NODE_ARGS);
     cluster.create_strong("people", Durability::Sync);

@@ -5,11 +5,11 @@
 use crate::common::client::Client;
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Process};
-use crate::common::wait_until;
+use crate::common::{wait_out, wait_until};
 use gtstore_protocol::ring::Durability;
 use serde_json::Value;
 use std::process::{Command, ExitStatus};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
 const LOAD: &str = env!("CARGO_BIN_EXE_gtstore-load");
@@ -26,7 +26,7 @@ fn load(cluster: &Cluster, args: &[&str]) -> (ExitStatus, Value) {
     (output.status, told)
 }
 
-#[test]
+#[test(story)]
 fn a_load_asks_as_often_as_it_was_told_and_finds_no_fault_with_a_healthy_cluster() {
     let cluster = Cluster::new(3, 3);
     for routing in ["forwarder", "direct"] {
@@ -40,7 +40,7 @@ fn a_load_asks_as_often_as_it_was_told_and_finds_no_fault_with_a_healthy_cluster
     }
 }
 
-#[test]
+#[test(story)]
 fn only_an_unoptimised_load_warns_of_its_figures_and_the_result_is_the_same() {
     let cluster = Cluster::new(1, 1);
     let output =
@@ -75,7 +75,7 @@ fn saved(dir: &TempDir, name: &str) -> String {
     std::fs::read_to_string(dir.path().join(name)).unwrap()
 }
 
-#[test]
+#[test(busy)]
 fn every_workload_runs_on_a_filled_store_and_all_it_wrote_is_read_back() {
     let cluster = Cluster::new(3, 3);
     for (letter, kinds, routing) in [
@@ -169,7 +169,7 @@ fn a_value_that_no_load_can_have_written_is_a_wrong_answer() {
     assert_eq!((&told["errors"]["wrong"]["get"], &told["operations"]), (&10.into(), &0.into()), "{told}");
 }
 
-#[test]
+#[test(alone)]
 fn a_node_killed_under_load_is_seen_and_the_errors_end_within_two_seconds() {
     let mut cluster = Cluster::new(3, 3);
     let args = ["--duration", "60", "--conns", "12", "--pipeline", "4", "--ratio", "0.5", "--no-retry"];
@@ -206,7 +206,7 @@ fn a_node_killed_under_load_is_seen_and_the_errors_end_within_two_seconds() {
     assert!(told["seconds"].as_f64().unwrap() > last as f64 / 1e6 + 1.0, "the load went on: {told}");
 }
 
-#[test]
+#[test(alone)]
 fn a_node_that_stands_still_under_load_costs_no_error() {
     let mut cluster = Cluster::new(5, 3);
     let args = ["--duration", "60", "--conns", "10", "--ratio", "0.5"];
@@ -234,8 +234,7 @@ fn a_load_that_was_held_up_begins_no_more_operations_than_it_was_told() {
     load.logged.after("connected 4/4");
     load.signal("STOP");
     // Until well after the last of them was due, and past its time.
-    let start = Instant::now();
-    wait_until("a long pause", || (start.elapsed() > Duration::from_secs(5)).then_some(()));
+    wait_out(Duration::from_secs(5));
     load.signal("CONT");
     load.wait();
     let told: Value =

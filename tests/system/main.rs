@@ -3,6 +3,9 @@
 //! They share one executable because Cargo runs executables one after another, and these tests mostly wait for the
 //! servers' timers. Here their waits overlap, and `common` is compiled once.
 //!
+//! `#[test]` is here the attribute of `tools/system-test`. It takes each test through `common::gate`, and has a plain
+//! `cargo test` run only those that are marked as a `story`.
+//!
 //! They need Linux, because they read `/proc` and inject faults into its system calls.
 
 #![cfg(target_os = "linux")]
@@ -13,6 +16,9 @@
     clippy::print_stderr,
     reason = "a test's helpers fail the test, and print figures and logs"
 )]
+
+#[macro_use]
+extern crate gtstore_system_test;
 
 mod backup;
 mod benchmarks;

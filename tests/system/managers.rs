@@ -145,7 +145,7 @@ fn a_secure_cluster_does_so_too_and_its_last_manager_signs() {
     printed(group.run(4, &["certs", "renew"]));
 }
 
-#[test]
+#[test(story)]
 fn a_standby_takes_over_from_a_manager_that_is_paused_and_from_one_that_is_wiped() {
     let mut group = Group::of_three(Cluster::new(1, 1));
     group.manager(0).process().signal("STOP");

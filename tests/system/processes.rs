@@ -11,7 +11,7 @@ fn clients(cluster: &Cluster) -> Vec<Client> {
     cluster.nodes.iter().map(|node| Client::of(&node.addr())).collect()
 }
 
-#[test]
+#[test(story)]
 fn a_key_put_through_one_node_is_read_through_the_others_and_after_all_were_killed_at_once() {
     let mut cluster = Cluster::new(3, 3);
     let mut at = clients(&cluster);

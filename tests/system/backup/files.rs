@@ -23,7 +23,7 @@ fn flip_the_middle(file: &Path) {
     fs::write(file, bytes).unwrap();
 }
 
-#[test]
+#[test(story)]
 fn runs_have_only_changes_and_pruning_keeps_every_chain_whole() {
     let mut cluster = Cluster::new(1, 1);
     let (directory, mut states, mut sizes) = (cluster.path("backups"), Vec::new(), Vec::new());
@@ -170,7 +170,7 @@ fn a_run_names_no_deleted_key_unless_the_previous_release_must_read_it() {
     }
 }
 
-#[test]
+#[test(busy)]
 fn a_killed_backup_goes_on_with_its_cut_although_a_node_has_died() {
     let mut cluster = Cluster::of(3, 3, 256, &[]);
     cluster.create_strong("bank", Durability::Os);

@@ -264,7 +264,7 @@ fn only_a_hidden_keyspace_takes_stored_values_and_a_second_restore_leaves_it_alo
     assert_eq!(hidden.get("key").unwrap().values[0].value, "stored");
 }
 
-#[test]
+#[test(story)]
 fn a_stream_is_restored_whole_or_not_at_all() {
     let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
     source.create_strong("bank", Durability::Os);

@@ -5,7 +5,7 @@ use super::{SCREENS, browser, driver::Browser, photograph};
 use crate::rights::Closed;
 use gtstore_access::admin::Change;
 
-#[test]
+#[test(busy)]
 fn an_administrator_adds_a_reader_of_one_prefix_and_closes_the_cluster() {
     let Some(browser) = browser() else { return };
     let mut closed = Closed::new();
@@ -35,7 +35,7 @@ fn an_administrator_adds_a_reader_of_one_prefix_and_closes_the_cluster() {
     browser.wait_for("#login:not([hidden])", "Use https");
 }
 
-#[test]
+#[test(busy)]
 fn a_dead_node_is_not_said_to_lack_the_latest_rules() {
     let Some(browser) = browser() else { return };
     let mut closed = Closed::new();

@@ -9,7 +9,7 @@ use crate::http::{addr_of, http};
 use crate::redis::client::Client;
 use gtstore_protocol::ring::Durability;
 
-#[test]
+#[test(busy)]
 fn requests_keys_clients_writes_and_backups_are_shown_for_the_whole_cluster() {
     let Some(browser) = browser() else { return };
     browser.run_first(HURRY);

@@ -5,7 +5,7 @@ use crate::common::cluster::Cluster;
 use crate::common::wait_until;
 use crate::http::{addr_of, http};
 
-#[test]
+#[test(busy)]
 fn a_newcomer_replaces_a_dead_node_from_the_overview() {
     let Some(browser) = browser() else { return };
     browser.run_first(HURRY);
@@ -30,7 +30,7 @@ fn a_newcomer_replaces_a_dead_node_from_the_overview() {
     assert_eq!(http(&mut cluster.nodes[2]).get("/v1/kv/k?r=3").text(), "kept");
 }
 
-#[test]
+#[test(busy)]
 fn only_the_plan_that_was_seen_is_applied_and_an_upgrade_is_finished() {
     let Some(browser) = browser() else { return };
     browser.run_first(HURRY);

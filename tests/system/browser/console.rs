@@ -10,7 +10,7 @@ const ARROW_UP: &str = "\u{e013}";
 const ESCAPE: &str = "\u{e00c}";
 const ANSWER: &str = ".transcript > :last-child:not(.asked)";
 
-#[test]
+#[test(busy)]
 fn the_prompt_runs_commands_and_transactions_in_its_keyspace() {
     let Some(browser) = browser() else { return };
     let mut cluster = Cluster::new(1, 1);
@@ -45,7 +45,7 @@ fn the_prompt_runs_commands_and_transactions_in_its_keyspace() {
     assert_eq!(browser.run("return document.getElementById('console').hidden", &[]), true);
 }
 
-#[test]
+#[test(busy)]
 fn the_page_of_a_follower_votes_and_commits() {
     let Some(browser) = browser() else { return };
     let port = Port::any();

@@ -29,7 +29,7 @@ const OVERFILL: &str = "return import('/ui/data/prefix-tree.js').then(({ PrefixT
 const DOWN: &str = "\u{e015}";
 const RIGHT: &str = "\u{e014}";
 
-#[test]
+#[test(busy)]
 fn a_keyspace_is_made_filled_browsed_exported_and_deleted() {
     let Some(browser) = browser() else { return };
     browser.run_first(KEEP_DOWNLOAD);
@@ -52,7 +52,7 @@ fn a_keyspace_is_made_filled_browsed_exported_and_deleted() {
     assert_eq!(browser.run(OVERFILL, &[]), json!([true, true, 60000, "u:22222:0"]));
 }
 
-#[test]
+#[test(busy)]
 fn keys_are_added_without_replacing_any_and_are_listed_by_name() {
     let Some(browser) = browser() else { return };
     let mut cluster = Cluster::new(1, 1);
@@ -195,7 +195,7 @@ fn tells_of_all_that_an_import_leaves_out(browser: &Browser, cluster: &Cluster, 
     }
 }
 
-#[test]
+#[test(busy)]
 fn a_listing_says_when_keys_may_be_missing() {
     let port = Port::any();
     let mut cluster = Cluster::new(1, 1);

@@ -8,7 +8,7 @@ use std::env;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::sync::{Condvar, Mutex, Once, PoisonError, RwLockReadGuard};
+use std::sync::{Once, PoisonError, RwLockReadGuard};
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -35,30 +35,8 @@ pub struct Browser {
     /// What the browser writes.
     _profile: TempDir,
     _interfaces: RwLockReadGuard<'static, ()>,
-    _core: Core,
     /// Dropped last, after the browser and all processes of the test have printed their logs.
     _panic: PanicEcho,
-}
-
-/// A browser keeps a core busy. More browsers than cores would starve the servers of all tests.
-struct Core;
-
-static CORES_TAKEN: Mutex<usize> = Mutex::new(0);
-static CORE_FREED: Condvar = Condvar::new();
-
-impl Core {
-    fn wait_for_one() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        *CORE_FREED.wait_while(CORES_TAKEN.lock().unwrap(), |taken| *taken >= cores).unwrap() += 1;
-        Self
-    }
-}
-
-impl Drop for Core {
-    fn drop(&mut self) {
-        *CORES_TAKEN.lock().unwrap() -= 1;
-        CORE_FREED.notify_one();
-    }
 }
 
 /// Prints its thread's panic message again when it is dropped. A report may keep only the end of a test's output.
@@ -99,7 +77,6 @@ impl Browser {
     /// Starts one; none if it or its driver is not installed.
     pub fn start() -> Option<Self> {
         let (driver, browser) = (find("chromedriver")?, find("chromium")?);
-        let _core = Core::wait_for_one();
         let _interfaces = INTERFACES.read().unwrap_or_else(PoisonError::into_inner);
         // With port 0 the driver picks one that is free for IPv6, and exits if it is taken for IPv4.
         let reserved = Port::any();
@@ -125,7 +102,6 @@ impl Browser {
             _driver: driver,
             _profile: profile,
             _interfaces,
-            _core,
             _panic: PanicEcho::new(),
         })
     }

@@ -25,7 +25,7 @@ const PAGES: [(&str, &str, &str, &str); 13] = [
 /// More than a browser has connections to one server.
 const WINDOWS: usize = 7;
 
-#[test]
+#[test(busy)]
 fn every_view_fits_every_screen() {
     let Some(browser) = browser() else { return };
     let port = Port::any();
@@ -47,7 +47,7 @@ fn every_view_fits_every_screen() {
     assert_eq!(browser.errors(), [""; 0]);
 }
 
-#[test]
+#[test(busy)]
 fn a_person_finds_the_way_also_in_a_browser_that_blocks_site_data() {
     let Some(browser) = browser() else { return };
     browser.run_first(

@@ -25,7 +25,7 @@ fn series(server: &mut Server, query: &str) -> Value {
     http(server).get(&format!("/v1/history/series?span=1{query}")).json()
 }
 
-#[test]
+#[test(busy)]
 fn the_past_stays_as_it_was_when_a_node_dies_and_the_failure_is_marked() {
     let Some(browser) = browser() else { return };
     browser.run_first(HURRY);
@@ -73,7 +73,7 @@ fn the_past_stays_as_it_was_when_a_node_dies_and_the_failure_is_marked() {
     assert!(browser.run("return location.hash", &[]).to_string().contains("from="));
 }
 
-#[test]
+#[test(busy)]
 fn cpu_memory_and_disk_have_a_line_for_each_node_and_one_for_the_limit() {
     let Some(browser) = browser() else { return };
     browser.run_first(HURRY);
@@ -105,7 +105,7 @@ fn cpu_memory_and_disk_have_a_line_for_each_node_and_one_for_the_limit() {
     browser.wait_for(&format!(".nodes a[href='#/cluster/nodes/{small}'] .gauges"), "Memory");
 }
 
-#[test]
+#[test(busy)]
 fn events_outlast_a_restart_of_the_manager_and_damage_to_its_file() {
     let Some(browser) = browser() else { return };
     browser.run_first(HURRY);
@@ -130,7 +130,7 @@ fn events_outlast_a_restart_of_the_manager_and_damage_to_its_file() {
     browser.wait_for(".view", "No events.");
 }
 
-#[test]
+#[test(busy)]
 fn an_event_names_its_user_whichever_port_was_used_but_not_to_a_reader() {
     let Some(browser) = browser() else { return };
     browser.run_first(HURRY);

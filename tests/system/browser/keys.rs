@@ -16,7 +16,7 @@ const SLOW: &str = "const ask = window.fetch; window.isSent = new Promise((sent)
                       };\
                     })";
 
-#[test]
+#[test(busy)]
 fn keys_are_edited_and_followed_and_nothing_typed_or_unseen_is_lost() {
     let Some(browser) = browser() else { return };
     let port = Port::any();

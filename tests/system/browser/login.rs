@@ -9,7 +9,7 @@ pub(super) fn log_in(browser: &Browser, user: &str, secret: &str) {
     browser.fill("//input[@name='secret']", &format!("{secret}\n"));
 }
 
-#[test]
+#[test(busy)]
 fn a_login_is_asked_for_decides_what_is_offered_and_is_asked_for_again_when_it_has_ended() {
     let Some(browser) = browser() else { return };
     let mut closed = Closed::new();

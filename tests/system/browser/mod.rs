@@ -20,7 +20,7 @@ mod values;
 
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Server};
-use crate::common::{in_full_run, tell_left_out};
+use crate::common::tell_left_out;
 use driver::Browser;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -41,7 +41,6 @@ const HURRY: &str = "const later = window.setTimeout;\
 
 /// A browser at a desk, or a word that there is none.
 fn browser() -> Option<Browser> {
-    in_full_run()?;
     let browser = Browser::start();
     match &browser {
         Some(browser) => browser.resize(SCREENS[0].1, SCREENS[0].2),
@@ -76,7 +75,7 @@ fn open_cluster(browser: &Browser, port: &Port) -> (Cluster, String) {
     (cluster, page)
 }
 
-#[test]
+#[test(busy)]
 fn a_page_of_another_origin_reads_and_writes_only_if_it_is_allowed() {
     let Some(browser) = browser() else { return };
     let (allowed, other) = (empty_site(), empty_site());

@@ -49,7 +49,7 @@ fn holds(dir: &Path, text: &str) -> bool {
     })
 }
 
-#[test]
+#[test(busy)]
 fn a_visitor_goes_through_every_page_and_leaves_no_trace() {
     let Some(browser) = browser() else { return };
     let mut cluster = Cluster::new(4, 3);

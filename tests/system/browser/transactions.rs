@@ -13,7 +13,7 @@ pub(super) fn prepare(cluster: &Cluster, keys: &[&str]) -> TransactionId {
     answer.unwrap().transaction().unwrap().results().unwrap().id
 }
 
-#[test]
+#[test(busy)]
 fn a_held_key_leads_to_its_transaction_which_is_decided_after_a_question() {
     let Some(browser) = browser() else { return };
     browser.run_first(HURRY);

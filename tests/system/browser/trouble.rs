@@ -14,7 +14,7 @@ const CLIPPED: &str = "const it = document.querySelector(arguments[0]);\
     return it.scrollWidth > it.clientWidth || it.scrollHeight > it.clientHeight";
 const COUNT: &str = "return document.querySelectorAll(arguments[0]).length";
 
-#[test]
+#[test(busy)]
 fn every_view_tells_of_a_partition_and_of_a_dead_node() {
     let Some(browser) = browser() else { return };
     browser.run_first(HURRY);
@@ -47,7 +47,7 @@ fn every_view_tells_of_a_partition_and_of_a_dead_node() {
     wait_until("contact", || (!browser.text("#contact").contains("does not answer")).then_some(()));
 }
 
-#[test]
+#[test(busy)]
 fn two_dead_nodes_are_one_cause_with_the_safe_step_first() {
     let Some(browser) = browser() else { return };
     browser.run_first(HURRY);
@@ -84,7 +84,7 @@ fn two_dead_nodes_are_one_cause_with_the_safe_step_first() {
     );
 }
 
-#[test]
+#[test(busy)]
 fn the_ring_of_a_keyspace_that_is_together_has_only_its_own_nodes() {
     let Some(browser) = browser() else { return };
     let mut cluster = Cluster::new(4, 3);

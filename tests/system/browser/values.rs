@@ -7,7 +7,7 @@ use crate::http::addr_of;
 use crate::redis::client::Client as Redis;
 use std::time::Duration;
 
-#[test]
+#[test(busy)]
 fn collections_are_shown_and_edited_without_losing_the_changes_of_others() {
     let Some(browser) = browser() else { return };
     let mut cluster = Cluster::new(1, 1);

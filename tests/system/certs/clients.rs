@@ -4,10 +4,10 @@ use super::shown;
 use crate::common::cluster::Cluster;
 use crate::common::process::Process;
 use crate::common::secure::{gtstore, printed, text};
-use crate::common::wait_until;
+use crate::common::{Timer, wait_until};
 use crate::http::http;
 use gtstore::client::{Credentials, Durability, Error, SharedStore, Store, StoreOptions};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 #[test]
 fn stores_locks_watches_and_loads_outlive_their_first_certificate_without_an_error() {
@@ -21,7 +21,7 @@ fn stores_locks_watches_and_loads_outlive_their_first_certificate_without_an_err
         printed(gtstore(&[], &["certs", "join", text(&dir), "--yes"], &invitation));
     };
     join(&format!("{}s", VALID.as_secs()));
-    let until = Instant::now() + VALID + Duration::from_secs(2);
+    let validity = Timer::start(VALID + Duration::from_secs(2));
     let credentials = Credentials::from_dir(&dir).unwrap();
     let mut idle = Store::connect_with(&manager, credentials.clone()).unwrap();
     idle.put("idle", "1").unwrap();
@@ -50,7 +50,7 @@ fn stores_locks_watches_and_loads_outlive_their_first_certificate_without_an_err
             let pairs = (0..300).map(|key| (key.to_string(), "v"));
             let results = busy.with(|store| Ok::<_, Error>(store.put_many(pairs))).unwrap();
             results.into_iter().for_each(|result| drop(result.unwrap()));
-            (Instant::now() > until).then_some(())
+            validity.is_over().then_some(())
         });
     });
     idle.put("1st", "2").unwrap();

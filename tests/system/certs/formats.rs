@@ -54,7 +54,7 @@ const MANY_CAS: &str = "openssl req -x509 -key my-ca.key -subj '/O=Some Trust Se
                         Services of Some Trust/OU=For authorized use only, see the terms/CN=Some Root' > other.pem; \
                         many() { for n in $(seq $1); do cat other.pem; done >> server/ca.pem; }";
 
-#[test]
+#[test(busy)]
 fn usual_keys_and_untidy_files_are_read() {
     let Some(_) = installed("openssl") else { return };
     for script in [
@@ -74,7 +74,7 @@ fn usual_keys_and_untidy_files_are_read() {
     }
 }
 
-#[test]
+#[test(busy)]
 fn what_cannot_be_used_is_refused_in_plain_words_by_servers_and_clients() {
     let Some(_) = installed("openssl") else { return };
     let convert =

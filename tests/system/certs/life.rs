@@ -20,7 +20,7 @@ fn add_invited(cluster: &mut Cluster, name: &str, options: &[&str]) -> String {
     invitation
 }
 
-#[test]
+#[test(story)]
 fn a_node_starts_in_one_command_and_again_with_the_same_one() {
     let mut cluster = Cluster::secure(0, 1);
     let invitation = add_invited(&mut cluster, "n1", &["--host", "n1.example"]);

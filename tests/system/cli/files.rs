@@ -1,13 +1,13 @@
 //! Files of keys and values: imported, exported, and never taken for whole when they are not.
 
 use super::{Dev, GTSTORE, code, is_running, kill, run, text};
-use crate::common::{self, wait_out, wait_until};
+use crate::common::{self, Timer, wait_out, wait_until};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
 #[test]
@@ -118,7 +118,7 @@ fn the_time_to_live_goes_through_a_file_of_json_and_is_told_to_be_lost_in_one_of
     assert!(text(&output.stderr).contains("the TTL of 2 values"), "{}", text(&output.stderr));
 }
 
-#[test]
+#[test(story)]
 fn export_import_and_export_give_the_same_file_in_every_kind_of_keyspace() {
     let dev = Dev::start(3, 3, None);
     let lines: String = (0..100)
@@ -280,9 +280,9 @@ fn an_import_stops_when_every_server_is_gone_and_says_where_to_go_on() {
     input.write_all(lines.as_bytes()).unwrap();
     wait_until("the import is under way", || (code(&dev.run(&["get", "first"])) == 0).then_some(()));
     drop(dev);
-    let start = Instant::now();
+    let patience = Timer::start(common::PATIENCE);
     // It does not read all of this.
-    while start.elapsed() < common::PATIENCE && input.write_all(lines.as_bytes()).is_ok() {}
+    while !patience.is_over() && input.write_all(lines.as_bytes()).is_ok() {}
     let output = child.wait_with_output().unwrap();
     let said = text(&output.stderr);
     assert!(matches!(code(&output), 4 | 5), "{said}");

@@ -22,13 +22,14 @@ mod transactions;
 mod usage;
 
 use crate::common::cluster::status_of;
+use crate::common::gate::stopwatch;
 use crate::common::process::Port;
 use crate::common::wait_until;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
 const GTSTORE: &str = env!("CARGO_BIN_EXE_gtstore");
@@ -261,13 +262,13 @@ fn the_status_says_how_each_process_does() {
     assert!(status()["nodes"][1]["process"].is_object());
 }
 
-#[test]
+#[test(alone)]
 fn with_two_of_three_standing_still_every_read_says_in_time_that_one_answered() {
     let dev = Dev::start(3, 3, None);
     dev.ok(&["put", "k", "v"]);
     let living = dev.node_addr(0).to_owned();
     let timed = |args: &[&str]| {
-        let start = Instant::now();
+        let start = stopwatch();
         let output = run(&living, &[args, &["--timeout-ms", "1500"]].concat(), b"");
         assert_eq!(code(&output), 4, "{args:?}: {}", text(&output.stderr));
         assert!(start.elapsed() < Duration::from_millis(2200), "{args:?} took {:?}", start.elapsed());
@@ -285,7 +286,7 @@ fn with_two_of_three_standing_still_every_read_says_in_time_that_one_answered() 
     // With nobody left to find, finding somebody takes no time of its own.
     kill("STOP", dev.pids()[0]);
     let living = dev.manager();
-    let start = Instant::now();
+    let start = stopwatch();
     let output = run(living, &["trace", "get", "k", "--timeout-ms", "1500"], b"");
     assert_eq!(code(&output), 4, "{}", text(&output.stderr));
     assert!(start.elapsed() < Duration::from_millis(2200), "it took {:?}", start.elapsed());
@@ -412,7 +413,7 @@ fn dev_script(dir: &Path, args: &[&str], script: &str) -> Output {
     child.wait_with_output().unwrap()
 }
 
-#[test]
+#[test(story)]
 fn only_an_unoptimised_dev_says_how_to_get_the_fast_build() {
     let dir = TempDir::new().unwrap();
     let output = dev_script(dir.path(), &["--nodes", "1"], "");
@@ -477,7 +478,7 @@ fn the_shell_ends_with_the_code_that_exit_names() {
     assert_eq!(dev.ok(&["get", "still-there"]), "1\n");
 }
 
-#[test]
+#[test(story)]
 fn a_lost_node_is_told_by_health_hints_and_the_answers_it_has_no_part_in() {
     let dev = Dev::start(4, 3, None);
     let well = dev.ok(&["health"]);

@@ -84,7 +84,7 @@ impl Dev {
     }
 }
 
-#[test]
+#[test(story)]
 fn a_session_on_a_fresh_cluster_is_answered_byte_for_byte() {
     let dev = Dev::start(3, 3, None);
     let script: String = SESSION.iter().map(|(typed, ..)| format!("{typed}\n")).collect();
@@ -115,7 +115,7 @@ fn the_prompt_takes_only_a_strong_keyspace_and_fails_if_the_cluster_does() {
     assert!(!dev.ok(&["keyspace", "list"]).contains("sharded"));
 }
 
-#[test]
+#[test(busy)]
 fn a_user_with_more_posts_than_a_transaction_holds_is_deleted_in_parts() {
     let dev = Dev::start(3, 3, None);
     let posts: String = (1..=200).map(|at| format!("put post_{at} text user_1\n")).collect();

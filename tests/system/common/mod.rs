@@ -5,6 +5,7 @@
 
 pub mod client;
 pub mod cluster;
+pub mod gate;
 pub mod ledger;
 pub mod preload;
 pub mod process;
@@ -32,11 +33,19 @@ pub static INTERFACES: RwLock<()> = RwLock::new(());
 /// Says that the current test is left out, and why, and records that in `target/tmp/left-out.tsv`. CI fails on a reason
 /// that `.ci/may-lack.txt` does not list.
 pub fn tell_left_out(why: &str) {
-    let line = format!("{}\t{}\n", std::thread::current().name().unwrap_or("?"), why.replace('\n', " "));
+    let line = format!("{}\t{}\n", test_name(), why.replace('\n', " "));
     // The test harness would hide an `eprintln!` of a test that passes.
     let _ = write!(std::io::stderr(), "left out: {line}");
-    let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/left-out.tsv");
-    // One append per line, so that the lines of parallel tests do not mix.
+    record("left-out.tsv", &line);
+}
+
+fn test_name() -> String {
+    std::thread::current().name().unwrap_or("?").to_owned()
+}
+
+/// Adds a line to a file in `target/tmp`. It is one append, so that the lines of parallel tests do not mix.
+fn record(file: &str, line: &str) {
+    let path = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(file);
     std::fs::File::options()
         .create(true)
         .append(true)
@@ -44,15 +53,6 @@ pub fn tell_left_out(why: &str) {
         .unwrap()
         .write_all(line.as_bytes())
         .unwrap();
-}
-
-/// `None`, with a line that says so, unless the tests that need a browser, containers or root are asked for.
-pub fn in_full_run() -> Option<()> {
-    let is_asked_for = std::env::var_os("GTSTORE_ALL_TESTS").is_some_and(|value| value == "1");
-    if !is_asked_for {
-        tell_left_out("it needs a browser, containers or root, and GTSTORE_ALL_TESTS=1 runs it");
-    }
-    is_asked_for.then_some(())
 }
 
 /// The path of another project's program. If it is not installed, says that the test is left out.
@@ -106,6 +106,26 @@ pub fn retry_unapplied<T>(what: &str, mut change: impl FnMut() -> Result<T, Erro
 /// than its timeouts. Never to wait for something that is to become true.
 pub fn wait_out(time: Duration) {
     std::thread::sleep(time);
+}
+
+/// A time that is to pass while a test goes on. A slow machine only makes more of it pass, so any test may use it.
+pub struct Timer(Instant);
+
+impl Timer {
+    /// One that is over after this time.
+    pub fn start(time: Duration) -> Self {
+        Self(Instant::now() + time)
+    }
+
+    /// Whether its time has passed.
+    pub fn is_over(&self) -> bool {
+        Instant::now() >= self.0
+    }
+
+    /// Lets the rest of its time pass, as [`wait_out`] does.
+    pub fn wait_out(&self) {
+        wait_out(self.0.saturating_duration_since(Instant::now()));
+    }
 }
 
 /// Tells threads to stop.

@@ -1,6 +1,6 @@
 //! A project of `compose.yaml` with its own image, network, volumes and ports, all removed when it is dropped.
 
-use crate::common::{INTERFACES, STORAGE, in_full_run, tell_left_out, wait_until};
+use crate::common::{INTERFACES, STORAGE, tell_left_out, wait_until};
 use gtstore::client::Store;
 use std::net::TcpListener;
 use std::path::Path;
@@ -45,7 +45,6 @@ impl Compose {
     /// Builds the image from the tests' programs. `files` is a `COMPOSE_FILE`. `None`, with a line that says why, where
     /// there is no engine.
     pub fn new(files: &'static str) -> Option<Self> {
-        in_full_run()?;
         let programs: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
         let program = programs.into_iter().find(|program| works(program, "version"));
         let Some(program) = program.filter(|_| works(&["docker"], "info")) else {

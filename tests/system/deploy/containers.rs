@@ -68,7 +68,7 @@ fn posts(compose: &Compose) -> String {
     wait_until("the application's answer", || Some(ask()).filter(|answer| answer.status < 500)).text()
 }
 
-#[test]
+#[test(busy)]
 fn containers_that_are_cut_off_killed_or_removed_lose_no_write() {
     let Some(compose) = started("compose.yaml") else { return };
     compose.wait_until_well(5);
@@ -108,7 +108,7 @@ fn containers_that_are_cut_off_killed_or_removed_lose_no_write() {
     assert!(posts(&compose).contains("first post"));
 }
 
-#[test]
+#[test(busy)]
 fn containers_that_are_added_or_replaced_get_their_share() {
     let Some(compose) = is_long_run().then(|| started("compose.yaml")).flatten() else { return };
     write(&compose, "five");
@@ -139,7 +139,7 @@ fn containers_that_are_added_or_replaced_get_their_share() {
     assert_eq!(shares, [Some(1024 * 3 / 6); 6], "{status}");
 }
 
-#[test]
+#[test(busy)]
 fn secure_containers_serve_only_clients_that_log_in() {
     let files = "compose.yaml:tools/package/compose.secure.yaml";
     let Some(compose) = is_long_run().then(|| started(files)).flatten() else { return };

@@ -74,7 +74,7 @@ fn a_disk_without_a_size_takes_puts() {
     restart_and_read(&mut cluster, "TERM", 1);
 }
 
-#[test]
+#[test(busy)]
 fn a_small_disk_holds_data_in_most_of_its_space_and_is_emptied_by_deletes() {
     let Some(disk) = SmallDisk::tmpfs(24 * MIB) else { return };
     let mut cluster = cluster_in(&disk.node_dir(), &[]);
@@ -83,7 +83,7 @@ fn a_small_disk_holds_data_in_most_of_its_space_and_is_emptied_by_deletes() {
     delete_until_puts_return(&mut cluster, count);
 }
 
-#[test]
+#[test(story)]
 fn a_declared_quota_is_kept_like_the_size_of_a_disk() {
     let temp = tempfile::tempdir().unwrap();
     let mut cluster = cluster_in(temp.path(), &["--disk-quota-bytes", "16MiB"]);
@@ -92,7 +92,7 @@ fn a_declared_quota_is_kept_like_the_size_of_a_disk() {
     delete_until_puts_return(&mut cluster, count);
 }
 
-#[test]
+#[test(busy)]
 fn at_a_hidden_quota_puts_are_refused_and_restarts_reads_and_deletes_go_on() {
     let Some(disk) = SmallDisk::btrfs_with_quota(24 * MIB) else { return };
     let mut cluster = cluster_in(&disk.node_dir(), &["--segment-bytes", "1MiB"]);
@@ -103,7 +103,7 @@ fn at_a_hidden_quota_puts_are_refused_and_restarts_reads_and_deletes_go_on() {
     delete_until_puts_return(&mut cluster, count);
 }
 
-#[test]
+#[test(busy)]
 fn on_a_copy_on_write_disk_that_another_file_fills_a_node_stops_starts_reads_and_deletes() {
     let (Some(disk), Some(cow)) = (SmallDisk::tmpfs(24 * MIB), Preload::new("cow")) else { return };
     let mut cluster = cluster_in(&disk.node_dir(), &[]);

@@ -60,7 +60,7 @@ fn restart_and_check(cluster: &mut Cluster, ledger: &mut Ledger) {
     ledger.check();
 }
 
-#[test]
+#[test(busy)]
 fn puts_are_refused_before_the_reserve_is_used_up_and_taken_again_when_space_returns() {
     let Some(disk) = SmallDisk::tmpfs(DISK_BYTES) else { return };
     disk.load(BALLAST_BYTES);
@@ -86,7 +86,7 @@ fn puts_are_refused_before_the_reserve_is_used_up_and_taken_again_when_space_ret
     restart_and_check(&mut cluster, &mut ledger);
 }
 
-#[test]
+#[test(busy)]
 fn a_disk_that_is_really_full_costs_nothing_that_was_acknowledged() {
     let Some(disk) = SmallDisk::tmpfs(DISK_BYTES) else { return };
     disk.load(BALLAST_BYTES);

@@ -1,7 +1,7 @@
 //! SIGKILL under load: whatever was acknowledged is there after every restart.
 //!
-//! 15 rounds in `cargo test`; `GTSTORE_KILL_ROUNDS=200 cargo test --test system faults::kill -- --nocapture`
-//! for more. `GTSTORE_KILL_SEED` repeats what was written and when it was cut short, as far as
+//! 15 rounds by default; `GTSTORE_KILL_ROUNDS=200 cargo test --release --test system faults::kill -- --ignored
+//! --nocapture` for more. `GTSTORE_KILL_SEED` repeats what was written and when it was cut short, as far as
 //! threads and processes can repeat anything.
 
 use super::inspect::{assert_dumped, assert_sound};
@@ -94,7 +94,7 @@ fn value_bytes(ledgers: &[Ledger]) -> u64 {
     ledgers.iter().flat_map(|ledger| ledger.values().into_values()).map(|value| value.len() as u64).sum()
 }
 
-#[test]
+#[test(busy)]
 fn whatever_was_acknowledged_is_there_however_often_the_node_is_killed_under_load() {
     let rounds = from_env("GTSTORE_KILL_ROUNDS").unwrap_or(ROUNDS);
     let seed = from_env("GTSTORE_KILL_SEED").unwrap_or_else(|| random::id().unwrap() as u64);

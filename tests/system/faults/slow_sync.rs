@@ -3,12 +3,12 @@
 //! The sync is released only after the gets are answered, so a get that waits for it fails. A bound on their latency
 //! would measure the scheduler of a busy machine instead.
 
-use crate::common::PATIENCE;
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::ledger::Ledger;
 use crate::common::preload::Preload;
+use crate::common::{PATIENCE, Timer};
 use gtstore::client::{Store, StoreOptions};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Half of the values are in the cache, the others in the page cache.
 const ARGS: &[&str] = &["--cache-bytes", "256KiB"];
@@ -20,14 +20,14 @@ const HANG_MIN: Duration = Duration::from_millis(500);
 const GETS_MIN: usize = 250;
 
 fn read_for_a_round(ledger: &mut Ledger) {
-    let (begun, mut gets) = (Instant::now(), 0);
-    while gets < GETS_MIN || begun.elapsed() < HANG_MIN {
+    let (hang, mut gets) = (Timer::start(HANG_MIN), 0);
+    while gets < GETS_MIN || !hang.is_over() {
         ledger.read_one().unwrap();
         gets += 1;
     }
 }
 
-#[test]
+#[test(busy)]
 fn gets_and_heartbeats_go_on_while_a_sync_hangs() {
     let Some(disk) = Preload::new("disk") else { return };
     let mut cluster = Cluster::new(0, 1);

@@ -1,6 +1,6 @@
 //! A file system of a test's own. Without root, or the tools to make it, the test is skipped.
 
-use crate::common::{in_full_run, tell_left_out};
+use crate::common::tell_left_out;
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,6 @@ pub struct SmallDisk {
 
 /// Runs a command with a path as its last word. None, and a line that says so, if it fails.
 fn run(words: &[&str], path: &Path) -> Option<()> {
-    in_full_run()?;
     let why = match Command::new(words[0]).args(&words[1..]).arg(path).output() {
         Ok(output) if output.status.success() => return Some(()),
         Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),

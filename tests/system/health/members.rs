@@ -133,13 +133,8 @@ fn owners(cluster: &Cluster) -> Vec<u64> {
     owners.as_array().unwrap().iter().map(|owner| owner["id"].as_u64().unwrap()).collect()
 }
 
-#[test]
+#[test(alone)]
 fn a_move_on_the_minority_side_waits_and_a_write_of_that_side_survives() {
-    assert!((0..5).any(|_| try_a_move_on_the_minority_side()), "the move was refused every time");
-}
-
-/// Whether the move was applied, and so the rest was checked.
-fn try_a_move_on_the_minority_side() -> bool {
     let mut cluster = Cluster::with_node_args(5, 3, &["--allow-fault-injection", "--reap-after", "1"]);
     let ids: Vec<u64> = (0..5).map(|at| id_of(&cluster, at).into()).collect();
     let at = |node: u64| ids.iter().position(|&id| id == node).unwrap();
@@ -151,13 +146,10 @@ fn try_a_move_on_the_minority_side() -> bool {
     let old = plan["nodes"].as_array().unwrap().iter().find(gives).unwrap()["id"].as_u64().unwrap();
     let many: Vec<u64> = ids.iter().copied().filter(|&id| id != old && id != new).collect();
 
-    // The move is applied before any node has noticed the partition. On a machine too slow for that, it is refused.
+    // The move is applied before any node has noticed the partition.
     partition(&mut cluster, json!([[old, new], many]));
     let (code, said) = run(&cluster, &format!("cluster apply --epoch {}", plan["epoch"]));
-    if code != Some(0) {
-        assert!(said.contains("hears fewer than half of the members"), "{said}");
-        return false;
-    }
+    assert_eq!(code, Some(0), "{said}");
     wait_until("a write on the minority side", || {
         let put =
             http(&mut cluster.nodes[at(old)]).ask("PUT", "/v1/kv/%7Bt%7Dk?w=1&quorum=strict", "", b"kept");
@@ -187,5 +179,4 @@ fn try_a_move_on_the_minority_side() -> bool {
         let obstacle = json_of(&cluster, &format!("cluster leave {old}"))["obstacle"].to_string();
         obstacle.contains("hears fewer than half of the members").then_some(())
     });
-    true
 }

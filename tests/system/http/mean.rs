@@ -3,8 +3,9 @@
 use super::client::Http;
 use super::{addr_of, http};
 use crate::common::cluster::Cluster;
+use crate::common::gate::stopwatch;
 use crate::common::{wait_out, wait_until};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 #[test]
 fn requests_sent_at_once_are_answered_in_order() {
@@ -76,7 +77,7 @@ fn many_large_bodies_that_never_end_do_not_fill_the_memory() {
     });
 }
 
-#[test]
+#[test(alone)]
 fn all_who_read_large_values_at_once_have_an_answer_and_hear_of_their_writes() {
     let mut cluster = Cluster::new(1, 1);
     let addr = addr_of(&mut cluster.nodes[0]);
@@ -111,17 +112,12 @@ fn all_who_read_large_values_at_once_have_an_answer_and_hear_of_their_writes() {
     batches.iter_mut().enumerate().for_each(|(at, http)| http.send(batch(at).as_bytes()));
     // Reading one answer would make room for the next.
     let admitted: Vec<bool> = batches.iter().map(Http::peek_ok).collect();
-    let (mut refused, mut has_stalled) = (0, false);
+    let mut refused = 0;
     for http in &mut batches {
         let answer = http.answer("POST");
         if answer.status != 200 {
-            // It arrived after the others had filled the memory, or waited while their answers stalled a slow machine.
-            let status = super::status(&answer);
-            assert!(
-                matches!((status.0, &*status.1), (429, "overloaded") | (503, "stood_still")),
-                "{status:?}"
-            );
-            has_stalled |= status.0 == 503;
+            // It arrived after the others had filled the memory.
+            assert_eq!(super::status(&answer), (429, "overloaded".to_owned()));
             continue;
         }
         let told = answer.json();
@@ -132,7 +128,7 @@ fn all_who_read_large_values_at_once_have_an_answer_and_hear_of_their_writes() {
     }
     unread.into_iter().for_each(read_whole);
     assert!(refused > 0 || admitted.contains(&false), "they fit");
-    assert!(admitted.contains(&true) || has_stalled, "there was room for a batch");
+    assert!(admitted.contains(&true), "there was room for a batch");
     for (at, was_admitted) in admitted.into_iter().enumerate() {
         let status = Http::to(&addr).get(&format!("/v1/kv/own{at}")).status;
         assert_eq!(status, if was_admitted { 200 } else { 404 }, "the write of batch {at}");
@@ -167,25 +163,36 @@ fn a_page_of_another_site_or_under_another_name_is_refused() {
     assert_eq!(http.answer("GET").status, 421);
 }
 
-#[test]
-fn a_thousand_slow_clients_do_not_slow_others_and_are_cut_off() {
+/// Clients that have sent the start of a request, and send no more.
+fn slow_clients(addr: &str) -> Vec<Http> {
+    // Beside this test's own limit of open files, a thousand of them fit twice.
+    let mut slow: Vec<Http> = (0..900).map(|_| Http::to(addr)).collect();
+    slow.iter_mut().for_each(|slow| slow.send(b"PUT /v1/kv/slow HTTP/1.1\r\nHost: localhost\r\nContent-"));
+    slow
+}
+
+#[test(alone)]
+fn a_thousand_slow_clients_do_not_slow_others() {
     let mut cluster = Cluster::new(1, 1);
     let addr = addr_of(&mut cluster.nodes[0]);
     let mut http = Http::to(&addr);
     let mut time = || {
-        let began = Instant::now();
+        let began = stopwatch();
         for _ in 0..200 {
             assert_eq!(http.ask("PUT", "/v1/kv/k", "", b"v").status, 200);
         }
         began.elapsed()
     };
     let alone = time();
-    // Beside this test's own limit of open files, a thousand of them fit twice.
-    let mut slow: Vec<Http> = (0..900).map(|_| Http::to(&addr)).collect();
-    slow.iter_mut().for_each(|slow| slow.send(b"PUT /v1/kv/slow HTTP/1.1\r\nHost: localhost\r\nContent-"));
+    let _slow = slow_clients(&addr);
     let beside = time();
     assert!(beside < alone * 5 + Duration::from_secs(1), "{alone:?} alone, {beside:?} beside them");
-    for slow in &mut slow {
+}
+
+#[test]
+fn a_thousand_slow_clients_are_cut_off() {
+    let mut cluster = Cluster::new(1, 1);
+    for mut slow in slow_clients(&addr_of(&mut cluster.nodes[0])) {
         assert_eq!(slow.answer("PUT").status, 408);
     }
 }

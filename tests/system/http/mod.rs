@@ -17,11 +17,12 @@ mod transactions;
 mod two_phase;
 
 use crate::common::cluster::Cluster;
+use crate::common::gate::stopwatch;
 use crate::common::process::Server;
-use crate::common::wait_until;
+use crate::common::{wait_out, wait_until};
 use client::{Answer, Http};
 use gtstore_protocol::ring::{Conflict, Durability};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Where a server answers HTTP.
 pub fn addr_of(server: &mut Server) -> String {
@@ -42,7 +43,7 @@ fn status(answer: &Answer) -> (u16, String) {
     (answer.status, answer.json()["code"].as_str().unwrap_or_default().to_owned())
 }
 
-#[test]
+#[test(story)]
 fn every_process_tells_everything() {
     let mut cluster = Cluster::new(3, 3);
     let Cluster { manager, nodes, .. } = &mut cluster;
@@ -90,7 +91,7 @@ fn every_process_tells_everything() {
     }
 }
 
-#[test]
+#[test(alone)]
 fn a_cluster_without_nodes_is_told_as_empty() {
     let dir = tempfile::tempdir().unwrap();
     let mut manager = Server::manager(dir.path(), &["--rep", "3"]);
@@ -109,7 +110,7 @@ fn a_cluster_without_nodes_is_told_as_empty() {
         assert_eq!((answer.status, &answer.json()[name]), (200, &serde_json::json!([])), "{path}");
     }
     assert_eq!(http.get("/v1/cluster/health").json()["well"], false);
-    let start = Instant::now();
+    let start = stopwatch();
     for method in ["GET", "PUT", "DELETE"] {
         let refused = http.ask(method, "/v1/kv/k", "", b"");
         assert_eq!(status(&refused), (503, "not_serving".to_owned()), "{method}: {refused:?}");
@@ -155,9 +156,8 @@ fn a_write_that_a_stopped_process_finds_when_it_goes_on_replaces_nothing() {
         let mut late = http(server);
         server.process().signal("STOP");
         late.send(b"PUT /v1/kv/key HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3\r\n\r\nold");
-        let stopped = Instant::now();
         // Little longer than a request may wait.
-        wait_until("its time", || (stopped.elapsed() > Duration::from_millis(900)).then_some(()));
+        wait_out(Duration::from_millis(900));
         store.put("key", "new").unwrap();
         server.process().signal("CONT");
         assert_eq!(status(&late.answer("PUT")), (503, "stood_still".to_owned()));
@@ -165,7 +165,7 @@ fn a_write_that_a_stopped_process_finds_when_it_goes_on_replaces_nothing() {
     }
 }
 
-#[test]
+#[test(story)]
 fn a_key_is_written_read_listed_and_deleted() {
     let mut cluster = Cluster::new(3, 3);
     let mut http = http(&mut cluster.nodes[0]);

@@ -179,7 +179,7 @@ fn prometheus_finds_two_clusters_and_has_data_for_every_panel() {
     prometheus.wait_for(&format!("absent(ALERTS{{gtstore_cluster='{}',alertname=~'.*Down'}})", ids[1]));
 }
 
-#[test]
+#[test(busy)]
 fn each_alert_fires_and_calms_and_the_docs_name_no_other() {
     let [rules, tests, docs] = [ALERTS, ALERT_TESTS, PAGE].map(|path| std::fs::read_to_string(path).unwrap());
     for alert in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {

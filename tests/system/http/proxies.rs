@@ -6,7 +6,7 @@ use super::addr_of;
 use super::client::{Answer, Http};
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Process};
-use crate::common::{block_of, installed, wait_until};
+use crate::common::{PATIENCE, Timer, block_of, installed, wait_until};
 use std::collections::BTreeSet;
 use std::net::TcpStream;
 use tempfile::TempDir;
@@ -117,13 +117,13 @@ fn events_arrive_and_requests_pass_by_a_dead_node(proxy: &Proxy, cluster: &mut C
         http.line_with("retry: 1000");
         http
     });
-    let began = std::time::Instant::now();
+    let patience = Timer::start(PATIENCE);
     cluster.nodes[2].kill();
     let hears = |http: &mut Http| {
         let lines = std::iter::repeat_with(|| http.line());
         let is_open = |line: &String| !line.is_empty() && line != "0\r\n";
         lines.take_while(is_open).any(|line| {
-            assert!(began.elapsed() < crate::common::PATIENCE, "no event tells of the dead node");
+            assert!(!patience.is_over(), "no event tells of the dead node");
             line.contains("is down")
         })
     };

@@ -2,6 +2,7 @@
 
 use super::{addr_of, http, metric};
 use crate::common::cluster::{Cluster, status_of};
+use crate::common::gate::stopwatch;
 use crate::common::preload::Preload;
 use crate::common::process::Server;
 use crate::common::{Stop, installed, wait_until};
@@ -10,7 +11,6 @@ use gtstore_protocol::ring::{Conflict, Durability};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use serde_json::Value;
 use std::process::Command;
-use std::time::Instant;
 
 fn is_ready(server: &mut Server) -> bool {
     http(server).get("/readyz").status == 200
@@ -94,7 +94,7 @@ fn restart_each(cluster: &mut Cluster) -> usize {
     others_unready
 }
 
-#[test]
+#[test(alone)]
 fn a_rolling_restart_gated_by_readyz_loses_nothing_and_fails_no_request() {
     let mut cluster = Cluster::new(5, 3);
     cluster.create_keyspace("cache", Conflict::Lww, Durability::Memory);
@@ -103,7 +103,7 @@ fn a_rolling_restart_gated_by_readyz_loses_nothing_and_fails_no_request() {
     let mut clients =
         [("cache", Routing::Forwarder), ("cache", Routing::Direct), ("accounts", Routing::Direct)]
             .map(|(keyspace, routing)| Work::new(&cluster, keyspace, routing));
-    let (stop, began) = (Stop::default(), Instant::now());
+    let (stop, began) = (Stop::default(), stopwatch());
     let others_unready = std::thread::scope(|scope| {
         let _stop = stop.guard();
         for client in &mut clients {

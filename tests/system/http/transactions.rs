@@ -18,7 +18,7 @@ fn post(http: &mut Http, query: &str, body: &Value) -> Answer {
     http.ask("POST", &format!("/v1/txn?keyspace=s{query}"), "", body.to_string().as_bytes())
 }
 
-#[test]
+#[test(story)]
 fn a_transaction_takes_one_branch_across_keyspaces() {
     let mut cluster = cluster();
     let Cluster { manager, nodes, .. } = &mut cluster;

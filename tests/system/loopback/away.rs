@@ -2,6 +2,7 @@
 
 use crate::common::client::Client;
 use crate::common::cluster::{Cluster, status_of};
+use crate::common::gate::stopwatch;
 use crate::common::process::Server;
 use crate::common::wait_until;
 use gtstore::client::Store;
@@ -9,7 +10,7 @@ use gtstore_protocol::types::{Dot, Health, Key, NodeId, SectorId};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, HintStatus};
 use gtstore_protocol::wire::decode_table;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 fn value(store: &mut Store, key: &str) -> Option<String> {
     let entry = store.get(key).unwrap();
@@ -36,7 +37,7 @@ pub(crate) fn hints(server: &Server) -> Vec<HintStatus> {
 
 /// Waits until every running node's verdict of this one is the wanted; how long it took.
 fn wait_verdict(cluster: &Cluster, node: NodeId, wanted: Health, running: &[usize]) -> Duration {
-    let start = Instant::now();
+    let start = stopwatch();
     wait_until(&format!("node {node} to be {wanted} to all others"), || {
         running.iter().all(|&at| verdict(&cluster.nodes[at], node) == Some(wanted)).then_some(())
     });
@@ -88,7 +89,7 @@ pub(crate) fn unequal_keys(cluster: &Cluster) -> Vec<String> {
     unequal.map(|place| String::from_utf8_lossy(&place.1).into_owned()).collect()
 }
 
-#[test]
+#[test(story)]
 fn with_one_of_three_killed_and_two_copies_every_get_is_right_and_puts_go_on() {
     let mut cluster = Cluster::new(3, 2);
     let mut store = cluster.store_from(0);
@@ -131,7 +132,7 @@ fn with_two_of_seven_killed_at_once_every_get_gives_the_newest_value() {
     }
 }
 
-#[test]
+#[test(story)]
 fn two_of_five_that_were_away_are_given_all_they_missed() {
     let mut cluster = Cluster::new(5, 3);
     let mut store = cluster.store_from(0);
@@ -166,7 +167,7 @@ fn two_of_five_that_were_away_are_given_all_they_missed() {
     }
 }
 
-#[test]
+#[test(alone)]
 fn a_node_that_stands_still_is_down_within_three_seconds_and_up_within_two() {
     let mut cluster = Cluster::new(4, 3);
     let still = id_of(&cluster.nodes[1]);
@@ -178,7 +179,7 @@ fn a_node_that_stands_still_is_down_within_three_seconds_and_up_within_two() {
     assert!(took < Duration::from_secs(2), "it was up again after {took:?}");
 }
 
-#[test]
+#[test(alone)]
 fn a_node_that_was_killed_is_down_within_two_seconds() {
     let mut cluster = Cluster::new(4, 3);
     let killed = id_of(&cluster.nodes[1]);

@@ -62,7 +62,7 @@ fn is_closed_after(mut socket: TcpStream, bytes: &[u8]) {
     }
 }
 
-#[test]
+#[test(story)]
 fn what_is_no_request_closes_its_connection_with_one_log_line_on_every_port() {
     let mut cluster = Cluster::new(1, 1);
     let [node] = &mut cluster.nodes[..] else { panic!("one node") };

@@ -1,8 +1,8 @@
 //! Random changes of the membership under load, with SIGKILL of any process involved: what was
 //! acknowledged is there, and what was deleted stays deleted.
 //!
-//! A dozen changes in `cargo test`; `GTSTORE_CHANGES=100 cargo test --release --test system random_changes
-//! -- --nocapture` for more. `GTSTORE_CHANGES_SEED` repeats what is changed and who is killed, as far as
+//! A dozen changes by default; `GTSTORE_CHANGES=100 cargo test --release --test system random_changes
+//! -- --ignored --nocapture` for more. `GTSTORE_CHANGES_SEED` repeats what is changed and who is killed, as far as
 //! threads and processes can repeat anything.
 
 use super::away::hints;
@@ -258,7 +258,7 @@ fn check(cluster: &Cluster, ledgers: &mut [Ledger; 4]) -> u64 {
     checked + strict.iter_mut().chain(sloppy).map(Ledger::check).sum::<u64>()
 }
 
-#[test]
+#[test(alone)]
 fn random_changes_with_kills_amid_them_lose_nothing_and_bring_nothing_back() {
     let changes = from_env("GTSTORE_CHANGES").unwrap_or(CHANGES);
     let seed = from_env("GTSTORE_CHANGES_SEED").unwrap_or_else(|| random::id().unwrap() as u64);

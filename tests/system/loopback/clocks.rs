@@ -91,7 +91,7 @@ fn outlives_wrong_clocks(of_nodes: Range<usize>, node_args: &[&str], meanwhile: 
     wait_until("every value to be there again", || (found(&mut store) == KEYS).then_some(()));
 }
 
-#[test]
+#[test(busy)]
 fn values_outlive_a_moment_in_which_all_clocks_are_hours_ahead() {
     outlives_wrong_clocks(0..3, &[], have_segments_looked_at);
 }

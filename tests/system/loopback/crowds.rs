@@ -28,17 +28,14 @@ fn a_burst_of_connections_waits_for_a_node_that_stands_still_and_none_is_dropped
     }
 }
 
-#[test]
+#[test(alone)]
 fn others_are_served_while_large_values_wait_for_their_readers_and_these_get_them_whole() {
     let mut cluster = Cluster::new(1, 1);
     let addr = cluster.nodes[0].process().said.after("HTTP at http://");
     let connect = || Http::to(addr.trim_end_matches('/'));
     let large: Vec<u8> = (0..1 << 20).map(|at: u32| (at % 251) as u8).collect();
     let mut other = connect();
-    // A busy machine can make the node stall, and then it refuses writes for a moment.
-    let mut put = |key, value: &[u8]| {
-        wait_until("a put", || (other.ask("PUT", key, "", value).status == 200).then_some(()));
-    };
+    let mut put = |key, value: &[u8]| assert_eq!(other.ask("PUT", key, "", value).status, 200);
     put("/v1/kv/large", &large);
     let mut readers: Vec<Http> = (0..100).map(|_| connect()).collect();
     for reader in &mut readers {

@@ -87,7 +87,7 @@ fn delete_log(dir: &Path) {
     log.iter().for_each(|path| std::fs::remove_file(path).unwrap());
 }
 
-#[test]
+#[test(story)]
 fn a_node_whose_log_was_deleted_denies_nothing_and_is_filled_again() {
     let mut cluster = Cluster::new(3, 3);
     cluster.nodes[0].kill();

@@ -1,7 +1,7 @@
 //! Eight clients change two strong keys through a proxy that cuts their connections. Every command is applied once.
 //!
-//! `GTSTORE_EXACT_PERCENT=100 cargo test --release --test system exactly_once -- --nocapture` runs 80,000 appends and
-//! 100,000 increments in each test. The default is 1 % of that.
+//! `GTSTORE_EXACT_PERCENT=100 cargo test --release --test system exactly_once -- --ignored --nocapture` runs 80,000
+//! appends and 100,000 increments in each test. The default is 1 % of that.
 
 use super::membership::{kill_and_replace, leave_for_new};
 use crate::common::cluster::Cluster;
@@ -128,12 +128,12 @@ fn commands_are_applied_once_although_connections_are_cut() {
     is_exact(|_, _| {});
 }
 
-#[test]
+#[test(alone)]
 fn commands_are_applied_once_while_each_node_is_killed_and_replaced() {
     is_exact(kill_and_replace);
 }
 
-#[test]
+#[test(alone)]
 fn commands_are_applied_once_while_each_node_leaves_for_a_new_one() {
     is_exact(leave_for_new);
 }

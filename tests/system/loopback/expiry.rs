@@ -15,7 +15,7 @@ fn value(store: &mut Store, key: &str) -> Option<String> {
     entry.value().map(|value| String::from_utf8(value.to_vec()).unwrap())
 }
 
-#[test]
+#[test(story)]
 fn an_expired_value_is_missing_through_every_node_and_can_be_written_again() {
     let cluster = Cluster::new(4, 3);
     let options = StoreOptions { ttl_ms: Some(TTL_MS), ..cluster.store().options().clone() };

@@ -1,6 +1,7 @@
 //! One of three nodes dies under load.
 
 use crate::common::cluster::{Cluster, status_of};
+use crate::common::gate::stopwatch;
 use crate::common::{Stop, wait_until};
 use gtstore::client::{Error, ErrorKind, Routing, Store, StoreOptions};
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,13 +59,13 @@ fn load(mut store: Store, client: usize, stop: &Stop, done: &AtomicUsize) -> Vec
             model.read(&key, value);
         }
         done.fetch_add(usize::from(put.is_ok() && got.is_ok()), Ordering::Relaxed);
-        let now = Instant::now();
+        let now = stopwatch();
         errors.extend(put.err().into_iter().chain(got.err()).map(|error| (now, error)));
     }
     errors
 }
 
-#[test]
+#[test(alone)]
 fn one_of_three_killed_under_load_costs_no_answer_and_no_more_than_two_seconds() {
     let mut cluster = Cluster::new(3, 3);
     let (stop, done) = (Stop::default(), AtomicUsize::new(0));
@@ -82,7 +83,7 @@ fn one_of_three_killed_under_load_costs_no_answer_and_no_more_than_two_seconds()
         };
         rounds(100, "rounds before the kill");
         cluster.nodes[0].kill();
-        let killed = Instant::now();
+        let killed = stopwatch();
         rounds(50, "rounds right after the kill");
         wait_until("the time allowed to be over", || (killed.elapsed() > RECOVERED_WITHIN).then_some(()));
         rounds(100, "rounds in calm");

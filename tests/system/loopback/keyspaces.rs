@@ -21,7 +21,7 @@ fn direct(cluster: &Cluster, keyspace: &str) -> Store {
     Store::open(StoreOptions { routing: Routing::Direct, ..options }).unwrap()
 }
 
-#[test]
+#[test(alone)]
 fn a_keyspace_made_again_is_empty_and_the_disk_is_given_back_also_by_a_node_that_was_away() {
     let mut cluster = Cluster::new(3, 3);
     let settings = KeyspaceSettings { r: 1, w: 3, ..KeyspaceSettings::majority(3) };
@@ -31,15 +31,9 @@ fn a_keyspace_made_again_is_empty_and_the_disk_is_given_back_also_by_a_node_that
     admin.put("other", "stays").unwrap();
     let mut old = direct(&cluster, "carts");
     let keys: Vec<String> = (0..200).map(|at| format!("key{at}")).collect();
-    // With W = 3, one node that stalls on a busy machine fails a put.
-    wait_until("all puts", || {
-        let puts = old.put_many(keys.iter().map(|key| (key, vec![7; 10_000])));
-        let error = puts.into_iter().find_map(Result::err);
-        error
-            .inspect(|error| assert!(matches!(error.kind, ErrorKind::Failed | ErrorKind::Unknown), "{error}"))
-            .is_none()
-            .then_some(())
-    });
+    for put in old.put_many(keys.iter().map(|key| (key, vec![7; 10_000]))) {
+        put.unwrap();
+    }
     let context = old.get("key0").unwrap().context;
     let full = segment_bytes(&cluster.nodes[2].dir);
     assert!(full > 2_000_000, "{full}");

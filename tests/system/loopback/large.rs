@@ -5,7 +5,7 @@ use crate::common::{from_env, wait_until};
 use gtstore::client::Durability;
 use gtstore_protocol::types::Health;
 
-#[test]
+#[test(busy)]
 fn a_large_cluster_keeps_few_sockets_serves_through_any_node_and_learns_of_a_death() {
     let nodes = from_env("GTSTORE_LARGE_NODES").map_or(18, |count| count as usize);
     let mut cluster = Cluster::of(nodes, 3, 8, &["--min-nodes", &nodes.to_string()]);

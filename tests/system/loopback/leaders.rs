@@ -1,12 +1,13 @@
 //! What clients of a strong keyspace feel when its leaders are slow, stall, or are lost.
 //!
-//! `GTSTORE_FAILOVERS=10 cargo test --release --test system loopback::leaders -- --nocapture --test-threads 1` loses a
+//! `GTSTORE_FAILOVERS=10 cargo test --release --test system loopback::leaders -- --ignored --nocapture` loses a
 //! leader ten times in each way, and prints the clients' pauses. Each loss follows the last leader's return by about
 //! a second, or by `GTSTORE_FAILOVER_REST` seconds more.
 
 use super::away::drop_from;
 use super::membership::id_of;
 use crate::common::cluster::Cluster;
+use crate::common::gate::stopwatch;
 use crate::common::preload::Preload;
 use crate::common::{Stop, from_env, wait_out, wait_until};
 use crate::redis::client::{Client, Value};
@@ -67,7 +68,7 @@ fn a_hot_key_takes_every_write_while_syncs_take_a_quarter_of_a_second() {
 fn put_steadily(mut store: Store, stop: &Stop) -> Vec<(Instant, Option<String>)> {
     let mut calls = Vec::new();
     while !stop.is_set() {
-        let began = Instant::now();
+        let began = stopwatch();
         let results = store.put_many((0..10).map(|at| (format!("key{at}"), "v")));
         calls.extend(results.into_iter().map(|result| (began, result.err().map(|error| error.text))));
         wait_out(Duration::from_millis(20));
@@ -75,7 +76,7 @@ fn put_steadily(mut store: Store, stop: &Stop) -> Vec<(Instant, Option<String>)>
     calls
 }
 
-#[test]
+#[test(alone)]
 fn no_put_fails_from_two_seconds_after_a_stall_of_all_disks() {
     let Some((cluster, disk)) = with_slow_disks() else { return };
     let stop = Stop::default();
@@ -86,7 +87,7 @@ fn no_put_fails_from_two_seconds_after_a_stall_of_all_disks() {
         let clients: Vec<_> = stores.map(|store| scope.spawn(move || put_steadily(store, stop))).collect();
         wait_out(RECOVERY);
         disk.order(&STALL.as_millis().to_string());
-        let ended = Instant::now() + STALL;
+        let ended = stopwatch() + STALL;
         wait_out(STALL / 10);
         disk.order("30");
         wait_out(STALL + 2 * RECOVERY);
@@ -126,11 +127,11 @@ fn clients(cluster: &mut Cluster, at: usize, key: &str) -> [Work; 4] {
 
 /// Calls until told to stop. Returns the longest time between two answers.
 fn longest_pause(mut work: Work, stop: &Stop) -> Duration {
-    let (mut answered, mut longest) = (Instant::now(), Duration::ZERO);
+    let (mut answered, mut longest) = (stopwatch(), Duration::ZERO);
     while !stop.is_set() {
         wait_out(Duration::from_millis(10));
         work().unwrap();
-        longest = longest.max(std::mem::replace(&mut answered, Instant::now()).elapsed());
+        longest = longest.max(std::mem::replace(&mut answered, stopwatch()).elapsed());
     }
     longest
 }
@@ -185,17 +186,17 @@ fn no_call_fails_when_the_leader_is(loss: Loss) {
     }
 }
 
-#[test]
+#[test(alone)]
 fn no_call_fails_when_its_leader_is_killed() {
     no_call_fails_when_the_leader_is(Loss::Killed);
 }
 
-#[test]
+#[test(alone)]
 fn no_call_fails_when_its_leader_is_paused() {
     no_call_fails_when_the_leader_is(Loss::Paused);
 }
 
-#[test]
+#[test(alone)]
 fn no_call_fails_when_its_leader_is_cut_off() {
     no_call_fails_when_the_leader_is(Loss::CutOff);
 }

@@ -12,7 +12,7 @@ fn value(store: &mut Store, key: &str) -> Option<String> {
     entry.value().map(|value| String::from_utf8(value.to_vec()).unwrap())
 }
 
-#[test]
+#[test(story)]
 fn all_goes_on_without_the_manager_and_is_one_cluster_when_it_is_back() {
     let mut cluster = Cluster::new(3, 3);
     let before = cluster.settle();
@@ -67,7 +67,7 @@ fn write(store: &mut Store, keys: std::ops::Range<usize>) {
     }
 }
 
-#[test]
+#[test(story)]
 fn a_node_that_joins_a_cluster_with_data_gets_its_share_and_no_key_is_missed() {
     let mut cluster = Cluster::of(3, 3, 256, &[]);
     cluster.create_keyspace("os", Conflict::Lww, Durability::Os);

@@ -3,7 +3,7 @@
 use crate::common::client::Client;
 use crate::common::cluster::{Cluster, status_of};
 use crate::common::process::Server;
-use crate::common::wait_until;
+use crate::common::{Timer, wait_until};
 use gtstore::client::Store;
 use gtstore_protocol::ring::{Change, MemberState, Slot, Table};
 use gtstore_protocol::types::{Epoch, NodeId, SectorId};
@@ -12,7 +12,7 @@ use gtstore_protocol::wire::decode_table;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const KEYS: u64 = 200;
 
@@ -149,7 +149,7 @@ impl Load {
     }
 }
 
-#[test]
+#[test(alone)]
 fn all_nodes_are_replaced_one_after_the_other_and_nothing_is_lost() {
     let mut cluster = Cluster::new(3, 3);
     let load = Load::start(cluster.store());
@@ -174,7 +174,7 @@ fn all_nodes_are_replaced_one_after_the_other_and_nothing_is_lost() {
     assert!(first.iter().all(|node| table.members[node].state == MemberState::Left));
 }
 
-#[test]
+#[test(story, busy)]
 fn a_dead_node_is_replaced_and_told_so_when_it_comes_back() {
     let mut cluster = Cluster::new(4, 3);
     let load = Load::start(cluster.store());
@@ -247,11 +247,11 @@ fn a_node_that_leaves_when_it_is_told_to_stop_has_the_time_that_this_takes() {
     for key in 0..200 {
         store.put(format!("key{key}"), "x".repeat(200)).unwrap();
     }
-    let began = Instant::now();
+    let stop = Timer::start(Duration::from_secs(5));
     cluster.nodes[0].process().signal("TERM");
     cluster.nodes[0].process().logged.after("safe to stop");
     assert!(cluster.nodes[0].process().wait().success());
-    assert!(began.elapsed() > Duration::from_secs(5), "more than a stop is given: {:?}", began.elapsed());
+    assert!(stop.is_over(), "leaving must take more time than a stop is given");
 }
 
 #[test]
@@ -346,12 +346,12 @@ fn one_is_evicted_amid_moves(is_receiver: bool) {
     assert_eq!((loads.len(), loads.get(&dead)), (4, None), "{loads:?}");
 }
 
-#[test]
+#[test(alone)]
 fn a_node_that_dies_while_it_is_given_sectors_is_evicted() {
     one_is_evicted_amid_moves(true);
 }
 
-#[test]
+#[test(alone)]
 fn a_node_that_dies_while_it_hands_sectors_over_is_evicted() {
     one_is_evicted_amid_moves(false);
 }

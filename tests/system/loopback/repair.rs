@@ -23,7 +23,7 @@ fn sum(told: &Value, figure: &str) -> u64 {
     nodes.iter().map(|node| node[figure].as_u64().unwrap()).sum()
 }
 
-#[test]
+#[test(story)]
 fn what_hints_had_no_room_for_comes_with_the_node_and_a_repair_says_so() {
     let mut cluster = Cluster::with_node_args(3, 3, &["--compare-every", "0", "--hint-bytes", "0"]);
     let mut store = cluster.store_from(0);

@@ -2,12 +2,13 @@
 
 use crate::common::client::{Client, terms};
 use crate::common::cluster::Cluster;
+use crate::common::gate::stopwatch;
 use gtstore::client::{Context, Reason, Version};
 use gtstore_protocol::limits::SIBLINGS_MAX;
 use gtstore_protocol::ring::{Conflict, Durability};
 use gtstore_protocol::types::Dot;
 use gtstore_protocol::wire::client::{DataReply, DataRequest, DataResult, Outcome, Terms, Write};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 fn stored(reply: DataReply) -> Context {
     match reply.result {
@@ -27,7 +28,7 @@ fn found(reply: DataReply) -> (Vec<Version>, Context) {
     }
 }
 
-#[test]
+#[test(alone)]
 fn a_request_may_choose_its_own_quorum_between_1_and_n() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&cluster.nodes[0].addr());
@@ -52,7 +53,7 @@ fn a_request_may_choose_its_own_quorum_between_1_and_n() {
     cluster.settle();
     let put = DataRequest::Put { terms: with(3), write: client.write("another", None) };
     for request in [put, DataRequest::Get { terms: with(3) }] {
-        let start = Instant::now();
+        let start = stopwatch();
         assert_eq!(client.data(request).result, DataResult::Refused(Reason::NoQuorum));
         assert!(start.elapsed() < Duration::from_secs(1), "known at once, told after {:?}", start.elapsed());
     }
@@ -84,7 +85,7 @@ fn a_key_takes_so_many_siblings_and_then_says_conflict_until_they_are_settled() 
     assert_eq!(&values[0].value[..], b"settled");
 }
 
-#[test]
+#[test(story)]
 fn a_repeated_write_gets_its_first_dot_on_the_same_node_and_on_another() {
     let cluster = Cluster::new(3, 3);
     cluster.create_keyspace("siblings", Conflict::Siblings, Durability::Sync);

@@ -1,6 +1,7 @@
 //! The number of copies changes while a cluster serves.
 
 use crate::common::cluster::Cluster;
+use crate::common::gate::stopwatch;
 use crate::common::ledger::Ledger;
 use crate::common::secure::{gtstore, printed};
 use crate::common::{Stop, from_env, wait_out, wait_until};
@@ -11,7 +12,7 @@ use gtstore_protocol::types::NodeId;
 use gtstore_sim::Recorder;
 use std::process::Output;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const STRONG_KEYS: usize = 24;
 const CLIENTS: usize = 4;
@@ -45,14 +46,13 @@ fn await_copies(cluster: &Cluster, n: u8) {
 }
 
 /// `GTSTORE_RESIZE_ROUNDS` repeats the course.
-#[test]
+#[test(alone)]
 fn one_three_five_three_and_one_copies_under_kills_are_linearizable_and_lose_nothing() {
     let mut cluster = Cluster::new(5, 1);
     cluster.create_strong(Recorder::KEYSPACE, Durability::Sync);
     let mut old = ["default", Recorder::KEYSPACE].map(|keyspace| filled(&cluster, keyspace));
     let mut eventual = Ledger::of_copies(cluster.store(), "new", 200, 2);
-    let (recorder, start, stop) =
-        (Mutex::new(Recorder::new(1, STRONG_KEYS)), Instant::now(), Stop::default());
+    let (recorder, start, stop) = (Mutex::new(Recorder::new(1, STRONG_KEYS)), stopwatch(), Stop::default());
     let call = |store: &mut Store, client, key| {
         let call = recorder.lock().unwrap().begin(client, key, start.elapsed().as_micros() as u64);
         let outcome = store.call(call);

@@ -76,7 +76,7 @@ fn each_shoppers_last_stored_cart_is_what_everybody_reads_in_an_lww_keyspace() {
     }
 }
 
-#[test]
+#[test(story)]
 fn no_item_of_any_shopper_is_lost_from_a_shared_cart_in_a_siblings_keyspace() {
     let mut cluster = Cluster::new(3, 3);
     cluster.create_keyspace("carts", Conflict::Siblings, Durability::Sync);

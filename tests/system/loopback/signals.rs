@@ -2,6 +2,7 @@
 
 use crate::common::client::{Client, terms, time_left};
 use crate::common::cluster::{Cluster, status_of};
+use crate::common::gate::stopwatch;
 use crate::common::wait_until;
 use gtstore::client::{Call, Error, ErrorKind, Item, Reason, Store, Target};
 use gtstore_protocol::limits::REQUEST_TTL_MS;
@@ -10,7 +11,7 @@ use gtstore_protocol::types::Epoch;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult};
 use gtstore_protocol::wire::decode_table;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 #[test]
 fn sigterm_finishes_what_is_in_hand_and_what_was_acknowledged_is_there_later() {
@@ -52,11 +53,11 @@ fn sigterm_finishes_what_is_in_hand_and_what_was_acknowledged_is_there_later() {
     }
 }
 
-#[test]
+#[test(alone)]
 fn an_idle_cluster_ends_at_once_when_told_to() {
     let mut cluster = Cluster::new(3, 3);
     cluster.store().put("key", "value").unwrap();
-    let start = Instant::now();
+    let start = stopwatch();
     for server in cluster.nodes.iter_mut().chain([&mut cluster.manager]) {
         server.process().signal("TERM");
     }
@@ -119,7 +120,7 @@ fn a_server_whose_terminal_closes_finishes_what_is_in_hand_although_that_is_told
 fn rounds(store: &mut Store, name: &str, count: usize) {
     for round in 0..count {
         let (key, value) = (format!("key{round}"), format!("{name}{round}"));
-        let start = Instant::now();
+        let start = stopwatch();
         store.put(&key, value.clone()).unwrap();
         assert_eq!(store.get(key).unwrap().value().unwrap(), value.as_bytes());
         let deadline = 2 * Duration::from_millis(u64::from(REQUEST_TTL_MS));
@@ -127,7 +128,7 @@ fn rounds(store: &mut Store, name: &str, count: usize) {
     }
 }
 
-#[test]
+#[test(alone)]
 fn a_stopped_node_stops_nobody_else_and_is_one_of_them_again_when_it_goes_on() {
     let mut cluster = Cluster::new(3, 3);
     let mut store = cluster.store();
@@ -167,7 +168,7 @@ fn says_one_of_three(error: &Error) {
     assert_eq!((error.answered, error.needed, error.slots), (1, 2, 3), "{error}");
 }
 
-#[test]
+#[test(alone)]
 fn with_two_of_three_stopped_a_read_says_that_one_answered_and_says_it_in_time() {
     let mut cluster = Cluster::new(3, 3);
     let mut store = cluster.store();
@@ -177,7 +178,7 @@ fn with_two_of_three_stopped_a_read_says_that_one_answered_and_says_it_in_time()
     }
     // The second time it has learned who is slow.
     for _ in 0..2 {
-        let start = Instant::now();
+        let start = stopwatch();
         says_one_of_three(&store.get("key").unwrap_err());
         let took = start.elapsed();
         assert!(took < Duration::from_millis(u64::from(REQUEST_TTL_MS) + 200), "told after {took:?}");
@@ -210,7 +211,7 @@ fn a_read_by_way_of_a_node_that_is_no_owner_says_so_too() {
     says_one_of_three(&store.call(Call::Get { item }).unwrap_err());
 }
 
-#[test]
+#[test(alone)]
 fn a_manager_that_hangs_is_told_by_name_and_passed_by_if_a_node_is_named_too() {
     let mut cluster = Cluster::new(1, 1);
     cluster.store().put("key", "value").unwrap();
@@ -220,13 +221,13 @@ fn a_manager_that_hangs_is_told_by_name_and_passed_by_if_a_node_is_named_too() {
     assert!(text.contains(&format!("{manager} accepts connections but does not answer")), "{text}");
     assert!(text.contains(&format!("--manager {manager},NODE:PORT")), "{text}");
 
-    let start = Instant::now();
+    let start = stopwatch();
     let mut store = Store::connect(&format!("{manager},{}", cluster.nodes[0].addr())).unwrap();
     assert_eq!(store.get("key").unwrap().value().unwrap(), "value");
     assert!(start.elapsed() < Duration::from_millis(900), "it took {:?}", start.elapsed());
 }
 
-#[test]
+#[test(alone)]
 fn with_every_server_gone_a_call_ends_long_before_its_time() {
     let mut cluster = Cluster::new(3, 3);
     let mut store = cluster.store();
@@ -236,7 +237,7 @@ fn with_every_server_gone_a_call_ends_long_before_its_time() {
     }
     // The manager is there, and names nodes that are not.
     for _ in 0..2 {
-        let start = Instant::now();
+        let start = stopwatch();
         let error = store.get("key").unwrap_err();
         assert_eq!(error.kind, ErrorKind::Failed, "{error}");
         assert!(start.elapsed() < Duration::from_secs(1), "{error} after {:?}", start.elapsed());

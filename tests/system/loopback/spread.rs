@@ -18,7 +18,7 @@ fn keys_put_through_all_nodes_are_coordinated_by_all_nodes() {
     assert!(by_coordinator.values().all(|&keys| keys >= 10), "{by_coordinator:?}");
 }
 
-#[test]
+#[test(busy)]
 fn of_100_000_keys_on_7_nodes_the_fullest_holds_at_most_1_05_of_the_mean() {
     const KEYS: u64 = 100_000;
     const BATCH: u64 = 10_000;

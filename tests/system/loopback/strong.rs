@@ -1,6 +1,7 @@
 //! Strong keys when all processes are killed, and their lifetimes when a clock is wrong.
 
 use crate::common::cluster::Cluster;
+use crate::common::gate::stopwatch;
 use crate::common::preload::Preload;
 use crate::common::{Stop, wait_until};
 use gtstore::client::{Store, StoreOptions};
@@ -58,7 +59,7 @@ fn outlives_sigkill(durability: Durability) {
     }
 }
 
-#[test]
+#[test(story)]
 fn synced_writes_outlive_sigkill_of_all_processes() {
     outlives_sigkill(Durability::Sync);
 }
@@ -72,8 +73,8 @@ fn writes_in_the_page_cache_outlive_sigkill_of_all_processes() {
 fn put_timed(store: &mut Store, prefix: &str) -> Vec<(String, Instant, Instant)> {
     let put = |key: String| {
         wait_until("a put that is taken", || {
-            let sent = Instant::now();
-            store.put(&key, "value").ok().map(|_| (key.clone(), sent, Instant::now()))
+            let sent = stopwatch();
+            store.put(&key, "value").ok().map(|_| (key.clone(), sent, stopwatch()))
         })
     };
     keys(prefix).into_iter().map(put).collect()
@@ -115,12 +116,12 @@ fn lifetimes_hold(seconds_off: i32) {
     );
 }
 
-#[test]
+#[test(alone)]
 fn lifetimes_hold_with_one_node_dead_and_one_clock_an_hour_ahead() {
     lifetimes_hold(3600);
 }
 
-#[test]
+#[test(alone)]
 fn lifetimes_hold_with_one_node_dead_and_one_clock_an_hour_behind() {
     lifetimes_hold(-3600);
 }

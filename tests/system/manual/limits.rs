@@ -99,7 +99,7 @@ fn numbers_in(row: &str) -> Vec<u64> {
     scaled.collect()
 }
 
-#[test]
+#[test(story)]
 fn the_limits_are_those_of_the_code() {
     let (page, constants) = (Page::read("docs/reference/limits.md"), constants());
     let mut broken = Vec::new();
@@ -115,7 +115,7 @@ fn the_limits_are_those_of_the_code() {
     report("docs/reference/limits.md has the value of each limit", &broken);
 }
 
-#[test]
+#[test(story)]
 fn every_exit_code_of_the_help_is_in_the_table() {
     let help = Command::new(env!("CARGO_BIN_EXE_gtstore")).args(["help", "all"]).output().unwrap().stdout;
     let help = String::from_utf8(help).unwrap();

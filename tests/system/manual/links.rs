@@ -26,7 +26,7 @@ fn paths_in(text: &str) -> impl Iterator<Item = &str> {
     words.map(|word| word.trim_end_matches('.')).filter(|word| !word.contains('*'))
 }
 
-#[test]
+#[test(story)]
 fn every_link_leads_to_a_file_and_a_heading() {
     let mut broken = Vec::new();
     for page in pages() {
@@ -41,7 +41,7 @@ fn every_link_leads_to_a_file_and_a_heading() {
     report("a link leads somewhere", &broken);
 }
 
-#[test]
+#[test(story)]
 fn the_index_lists_every_page() {
     let links = links_of(&Page::read("docs/README.md"));
     let paths =
@@ -50,7 +50,7 @@ fn the_index_lists_every_page() {
     report("docs/README.md links to each page of the manual", &missing);
 }
 
-#[test]
+#[test(story)]
 fn every_file_that_a_page_names_exists() {
     let mut broken = Vec::new();
     for page in pages() {

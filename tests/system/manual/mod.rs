@@ -115,7 +115,7 @@ fn report(rule: &str, broken: &[String]) {
     assert!(broken.is_empty(), "{rule}\n  {}\n", broken.join("\n  "));
 }
 
-#[test]
+#[test(story)]
 fn the_manual_uses_the_words_of_the_field() {
     let mut broken = Vec::new();
     for page in users_pages().into_iter().chain([Page::read("README.md")]) {

@@ -20,7 +20,7 @@ fn options_in(text: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| word.len() > 2 && word.starts_with("--"))
 }
 
-#[test]
+#[test(story)]
 fn every_option_in_the_prose_is_one_of_the_programs() {
     let dir = tempfile::tempdir().unwrap();
     assert!(run(dir.path(), "gtstore man .; gtstore-load --help > load").status.success());
@@ -43,7 +43,7 @@ fn every_option_in_the_prose_is_one_of_the_programs() {
     report("an option that the manual names is in a program's help", &broken);
 }
 
-#[test]
+#[test(story)]
 fn the_servers_accept_every_command_line() {
     let dir = tempfile::tempdir().unwrap();
     let settings = crate::common::block_of("reference/settings.md", "toml");

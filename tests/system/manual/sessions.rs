@@ -200,13 +200,13 @@ fn a_wrong_output_does_not_fit() {
     );
 }
 
-#[test]
+#[test(story)]
 fn the_sessions_of_the_readme_and_the_tour_run() {
     replay("README.md");
     replay("docs/tour.md");
 }
 
-#[test]
+#[test(alone)]
 fn the_readme_starts_the_programs_by_hand() {
     let (dir, programs) = (tempfile::tempdir().unwrap(), Path::new(STORAGE).parent().unwrap().display());
     // The usual ports are used only in a network of its own.
@@ -225,24 +225,24 @@ fn the_readme_starts_the_programs_by_hand() {
     assert!(dir.path().join("gtstore-data").is_dir());
 }
 
-#[test]
+#[test(story)]
 fn the_sessions_about_keyspaces_run() {
     replay("docs/keyspaces.md");
     replay("docs/strong.md");
 }
 
-#[test]
+#[test(story)]
 fn the_sessions_of_other_protocols_run() {
     replay("docs/http.md");
     replay("docs/redis.md");
 }
 
-#[test]
+#[test(busy)]
 fn the_session_of_the_original_client_and_its_benchmark_runs() {
     replay_dynamo("The original client and its benchmark");
 }
 
-#[test]
+#[test(story)]
 fn the_session_of_hints_and_siblings_runs() {
     replay_dynamo("Hints and siblings");
 }
@@ -252,7 +252,7 @@ fn the_session_of_the_sharded_prompt_and_erasure_runs() {
     replay_dynamo("The sharded prompt and erasure");
 }
 
-#[test]
+#[test(story)]
 fn the_session_of_the_two_phase_commit_store_runs() {
     replay_dynamo("The two-phase-commit store");
 }

@@ -2,8 +2,8 @@
 
 use super::cluster::{Cluster, EVICT_AFTER, server};
 use crate::common::process::Process;
-use crate::common::wait_until;
-use std::time::{Duration, Instant};
+use crate::common::{Timer, wait_until};
+use std::time::Duration;
 
 /// What the manager logs of a member that it gives up.
 const GIVEN_UP: &str = "has been away for too long";
@@ -33,10 +33,10 @@ fn nobody_is_given_up_while_the_manager_is_cut_off_nor_when_it_hears_members_aga
     // One connection ends before the others do, and somebody goes on asking the manager.
     cluster.network.hear_only(0, &[], &[1]);
     cluster.manager.logged.after("is no longer connected");
-    let cut_off = Instant::now();
+    let cut = Timer::start(EVICT_AFTER + Duration::from_secs(2));
     wait_until("more time than members may be away", || {
         cluster.ask(&["keyspace", "list"]);
-        (cut_off.elapsed() > EVICT_AFTER + Duration::from_secs(2)).then_some(())
+        cut.is_over().then_some(())
     });
 
     // Most are back, and one is not yet. Whatever is due goes with the next table.

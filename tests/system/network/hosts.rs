@@ -2,7 +2,7 @@
 //! through.
 
 use crate::common::process::Process;
-use crate::common::{in_full_run, tell_left_out};
+use crate::common::tell_left_out;
 use std::io::Write;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -38,7 +38,6 @@ impl Network {
     /// With hosts 0, 1 and so on. None, with a line that says why, where this machine lets us make none.
     pub fn new(hosts: usize) -> Option<Self> {
         static MADE: AtomicU32 = AtomicU32::new(0);
-        in_full_run()?;
         let name = format!("gtstore-{}-{}", std::process::id(), MADE.fetch_add(1, Ordering::Relaxed));
         let network = Self { name, hosts };
         if let Err(why) = network.add_bridge() {

@@ -15,7 +15,7 @@ fn block(cluster: &mut Cluster, node: usize, line: &str) -> (Client, String) {
     (client, id)
 }
 
-#[test]
+#[test(story)]
 fn waiters_are_served_in_the_order_of_their_arrival_and_outlive_their_leader() {
     let mut cluster = Cluster::new(3, 3);
     // These wait until the leader and the node know the cluster's time. A pop that waited for it would lose its turn.
@@ -41,7 +41,7 @@ fn waiters_are_served_in_the_order_of_their_arrival_and_outlive_their_leader() {
     assert_eq!(next(&mut waiter), r#"["scores", "b", "2"]"#);
 }
 
-#[test]
+#[test(story)]
 fn an_entry_wakes_all_readers_of_its_stream_and_goes_to_one_consumer_of_a_group() {
     let mut cluster = Cluster::new(3, 3);
     let mut producer = Client::of(&mut cluster.nodes[0]);

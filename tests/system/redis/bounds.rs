@@ -24,7 +24,7 @@ fn info(client: &mut Client, field: &str) -> u64 {
     text.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':')?.parse().ok()).unwrap()
 }
 
-#[test]
+#[test(busy)]
 fn a_cache_stays_within_its_bound_and_hits_as_often_as_lru() {
     let mut cluster = Cluster::new(3, 3);
     keyspace(&cluster, "create redis-0 --strong --durability os --max-bytes 200KiB --when-full evict");
@@ -78,7 +78,7 @@ fn the_pages_of_a_collection_count_and_go_with_their_key() {
     assert!((14..=20).contains(&whole) && lengths.iter().all(|it| it == "0" || it == "100"), "{lengths:?}");
 }
 
-#[test]
+#[test(story)]
 fn a_full_keyspace_refuses_what_grows_and_takes_the_rest() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);

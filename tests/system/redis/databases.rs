@@ -26,7 +26,7 @@ fn import_piped(cluster: &Cluster, options: &str) -> (i32, String) {
     (output.status.code().unwrap(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into())
 }
 
-#[test]
+#[test(story)]
 fn each_database_of_a_snapshot_goes_into_its_own_keyspace() {
     let mut cluster = Cluster::new(1, 1);
     let (code, said) = import_piped(&cluster, "");

@@ -3,15 +3,15 @@
 use super::client::{Client, Value};
 use super::store::{clients, pipeline, scan};
 use crate::common::cluster::Cluster;
+use crate::common::gate::stopwatch;
 use crate::common::{Stop, from_env, wait_until};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
 
 const ROUNDS: usize = 60;
 /// Enough that the killed node leads some of them.
 const KEYS: usize = 8;
 
-#[test]
+#[test(story)]
 fn each_command_is_applied_once_while_a_leader_is_killed() {
     let mut cluster = Cluster::new(3, 3);
     let mut workers: Vec<Client> = (0..4).map(|at| Client::of(&mut cluster.nodes[at % 2])).collect();
@@ -132,7 +132,7 @@ fn a_database_is_created_once_by_its_first_use_and_needs_the_manager_only_for_th
 }
 
 /// `GTSTORE_FLUSHES` asks for another number.
-#[test]
+#[test(alone)]
 #[allow(clippy::print_stdout, reason = "the time is for those who measure")]
 fn no_value_outlives_a_flush_through_another_node() {
     let mut cluster = Cluster::of(3, 3, 1024, &[]);
@@ -143,7 +143,7 @@ fn no_value_outlives_a_flush_through_another_node() {
     for round in 0..rounds {
         let writes = [format!("SET k{round} v"), "INCR count".to_owned(), format!("MSET a{round} v b v")];
         assert_eq!(pipeline(&mut clients[round % 3], &writes), ["OK", "1", "OK"], "round {round}");
-        let began = Instant::now();
+        let began = stopwatch();
         assert_eq!(clients[(round + 1) % 3].ask(["FLUSHDB", "FLUSHALL"][round % 2]), "OK");
         times.push(began.elapsed());
         let reads = [&format!("MGET k{round} a{round} b count"), "DBSIZE"];

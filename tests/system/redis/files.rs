@@ -131,7 +131,7 @@ pub fn content(client: &mut Client) -> Vec<String> {
     lines
 }
 
-#[test]
+#[test(busy)]
 fn collections_survive_export_and_import_and_replace_what_is_there() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);

@@ -36,7 +36,7 @@ fn drain(client: &mut Client, queue: usize) -> Vec<usize> {
     numbers
 }
 
-#[test]
+#[test(busy)]
 fn pipelined_pops_leave_compaction_the_space_that_it_needs() {
     let Some(disks) = (0..3).map(|_| SmallDisk::tmpfs(DISK_BYTES)).collect::<Option<Vec<_>>>() else {
         return;

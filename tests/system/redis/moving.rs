@@ -106,7 +106,7 @@ fn switch(mut import: Process) {
     import.said.after("The writers can be switched");
 }
 
-#[test]
+#[test(busy)]
 fn a_running_redis_moves_in_and_its_export_loads_in_another() {
     let Some(redis) = Redis::start(&["--repl-diskless-sync", "no"]) else { return };
     let mut theirs = redis.client();
@@ -164,7 +164,7 @@ fn dump_and_restore_are_refused_until_an_upgrade_is_finished() {
     }
 }
 
-#[test]
+#[test(busy)]
 fn each_change_is_applied_once_through_a_broken_connection_and_the_loss_of_a_node() {
     let Some(redis) = Redis::start(&["--repl-backlog-size", "64mb"]) else { return };
     let mut theirs = redis.client();

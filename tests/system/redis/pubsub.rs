@@ -3,9 +3,10 @@
 use super::client::{Client, Value, encode};
 use super::store::{clients, pipeline};
 use crate::common::cluster::Cluster;
+use crate::common::gate::stopwatch;
 use crate::common::wait_until;
 use gtstore_ports::limits::REDIS_SUBSCRIBER_BYTES_MAX;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The next reply or push.
 pub fn next(client: &mut Client) -> String {
@@ -26,7 +27,7 @@ fn expect_news(subscriber: &mut Client, numbers: std::ops::Range<usize>) {
     numbers.for_each(|number| assert_eq!(next(subscriber), format!(r#"["message", "news", "{number}"]"#)));
 }
 
-#[test]
+#[test(story)]
 fn subscribers_at_every_node_get_messages_in_order_and_are_counted() {
     let mut cluster = Cluster::new(3, 3);
     let (mut subscribers, mut publisher) = subscribed(&mut cluster);
@@ -61,12 +62,12 @@ fn subscribers_at_every_node_get_messages_in_order_and_are_counted() {
     assert_eq!(publisher.ask("PUBLISH news 1"), "1");
 }
 
-#[test]
+#[test(alone)]
 fn a_frozen_or_killed_node_holds_no_publisher_up_and_costs_others_no_message() {
     let mut cluster = Cluster::new(3, 3);
     let (mut subscribers, mut publisher) = subscribed(&mut cluster);
     let mut publish = |numbers: std::ops::Range<usize>| {
-        let started = Instant::now();
+        let started = stopwatch();
         numbers.for_each(|number| {
             assert!(matches!(publisher.run(&format!("PUBLISH news {number}")), Value::Integer(1..)));
         });

@@ -9,7 +9,7 @@ fn eval(client: &mut Client, text: &str, rest: &[&str]) -> Value {
     client.call(&[&["EVAL", text], rest].concat()).unwrap()
 }
 
-#[test]
+#[test(story)]
 fn a_loaded_script_is_known_on_every_node_and_after_a_restart_until_it_is_flushed() {
     let mut cluster = Cluster::new(3, 3);
     let mut all = clients(&mut cluster);
@@ -29,7 +29,7 @@ fn a_loaded_script_is_known_on_every_node_and_after_a_restart_until_it_is_flushe
     }
 }
 
-#[test]
+#[test(busy)]
 fn scripts_on_keys_of_different_owners_are_atomic_and_do_not_lose_to_a_busy_key() {
     const JOBS: usize = 3000;
     const ROUNDS: usize = 25;

@@ -4,12 +4,12 @@ use super::client::{Client, Value, addr_of, encode};
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Process, Server};
 use crate::common::secure::printed;
-use crate::common::{block_of, installed, wait_until};
+use crate::common::{Timer, block_of, installed, wait_until};
 use crate::http::addr_of as http_addr_of;
 use crate::http::client::Http;
 use gtstore::client::Target;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const NODE_ARGS: [&str; 3] = ["--sentinel", "127.0.0.1", "--allow-fault-injection"];
 
@@ -58,25 +58,15 @@ fn listeners(cluster: &mut Cluster, nodes: &[usize]) -> Vec<Client> {
     clients
 }
 
-/// Checks that the next message of each listener tells of this switch. Only if a node has stalled, and so has lost the
-/// lead for a while, may the way to the new master go through others.
-fn all_hear(cluster: &mut Cluster, listeners: &mut [Client], old: &str, new: &str) {
+/// Checks that the next message of each listener tells of this switch.
+fn all_hear(listeners: &mut [Client], old: &str, new: &str) {
     let [old, new] = [old, new].map(|addr| addr.replace(':', " "));
-    let has_stalled =
-        |node: &mut Server| node.is_started() && !node.process().logged.with("was stalled for").is_empty();
     for listener in listeners {
-        let mut heard: Vec<String> = Vec::new();
-        while !heard.last().is_some_and(|message| message.ends_with(&new)) {
-            heard.push(listener.receive().unwrap().items()[2].text());
-        }
-        if heard != [format!("mymaster {old} {new}")] {
-            let what = format!("a stall that explains {heard:?}");
-            wait_until(&what, || cluster.nodes.iter_mut().any(has_stalled).then_some(()));
-        }
+        assert_eq!(listener.receive().unwrap().items()[2].text(), format!("mymaster {old} {new}"));
     }
 }
 
-#[test]
+#[test(story, alone)]
 fn a_death_gives_one_switch_to_a_master_that_has_the_data() {
     let (mut cluster, master, others) = serving();
     let (mut listeners, old) = (listeners(&mut cluster, &others), addr_of(&mut cluster.nodes[master]));
@@ -84,15 +74,15 @@ fn a_death_gives_one_switch_to_a_master_that_has_the_data() {
     let next = agreed(&mut cluster, &others);
     let new = addr_of(&mut cluster.nodes[next]);
     assert_eq!(Client::connect(&new).unwrap().ask("GET kept"), "\"yes\"");
-    all_hear(&mut cluster, &mut listeners, &old, &new);
+    all_hear(&mut listeners, &old, &new);
 
     // The next message is that of the node's return, so the death has had no second one.
     cluster.start_node(master);
     let back = addr_of(&mut cluster.nodes[master]);
-    all_hear(&mut cluster, &mut listeners, &new, &back);
+    all_hear(&mut listeners, &new, &back);
 }
 
-#[test]
+#[test(alone)]
 fn a_master_that_was_paused_does_not_run_what_its_clients_have_given_up() {
     let (mut cluster, master, others) = serving();
     let (mut listeners, old) = (listeners(&mut cluster, &others), addr_of(&mut cluster.nodes[master]));
@@ -101,7 +91,7 @@ fn a_master_that_was_paused_does_not_run_what_its_clients_have_given_up() {
         assert_eq!(client.ask("PING"), "PONG");
     }
     cluster.nodes[master].process().signal("STOP");
-    let paused = Instant::now();
+    let stall = Timer::start(Duration::from_secs(3));
     let stat = format!("/proc/{}/stat", cluster.nodes[master].pid().unwrap());
     wait_until("the stop", || std::fs::read_to_string(&stat).unwrap().contains(") T ").then_some(()));
     writer.send(&encode(&["SET", "kept", "outdated"])).unwrap();
@@ -113,8 +103,8 @@ fn a_master_that_was_paused_does_not_run_what_its_clients_have_given_up() {
     let mut client = Client::of(&mut cluster.nodes[next]);
     assert_eq!([client.ask("SET kept newer"), client.ask("LPUSH jobs one")], ["OK", "1"]);
     let new = addr_of(&mut cluster.nodes[next]);
-    all_hear(&mut cluster, &mut listeners, &old, &new);
-    wait_until("a long stall", || (paused.elapsed() > Duration::from_secs(3)).then_some(()));
+    all_hear(&mut listeners, &old, &new);
+    stall.wait_out();
     cluster.nodes[master].process().signal("CONT");
     assert_eq!(patient.receive().unwrap().text(), "still here");
     wait_until("the end of both connections", || {
@@ -123,7 +113,7 @@ fn a_master_that_was_paused_does_not_run_what_its_clients_have_given_up() {
     assert_eq!([client.ask("GET kept"), client.ask("LLEN jobs")], ["\"newer\"", "1"]);
 }
 
-#[test]
+#[test(alone)]
 fn a_master_that_is_cut_off_names_nobody_and_closes_its_clients() {
     let (mut cluster, master, others) = serving();
     let (mut listeners, old) = (listeners(&mut cluster, &others), addr_of(&mut cluster.nodes[master]));
@@ -146,10 +136,10 @@ fn a_master_that_is_cut_off_names_nobody_and_closes_its_clients() {
     let next = agreed(&mut cluster, &others);
     assert_eq!(Client::of(&mut cluster.nodes[next]).ask("GET kept"), "\"yes\"");
     let new = addr_of(&mut cluster.nodes[next]);
-    all_hear(&mut cluster, &mut listeners, &old, &new);
+    all_hear(&mut listeners, &old, &new);
 }
 
-#[test]
+#[test(alone)]
 fn a_master_that_is_stopped_in_order_loses_no_popped_job() {
     const JOBS: usize = 20_000;
     let (mut cluster, master, others) = serving();

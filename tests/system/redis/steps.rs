@@ -32,7 +32,7 @@ fn assert_all_jobs(client: &mut Client, command: &str) {
     assert!(reply.items().iter().map(Value::text).eq((0..JOBS).map(job)), "{command}");
 }
 
-#[test]
+#[test(busy)]
 fn a_script_moves_a_whole_backlog_and_every_copy_has_it() {
     let mut cluster = Cluster::new(3, 3);
     let mut clients = clients(&mut cluster);
@@ -47,7 +47,7 @@ fn a_script_moves_a_whole_backlog_and_every_copy_has_it() {
     assert_all_jobs(&mut Client::of(&mut cluster.nodes[1]), "LRANGE queue 0 -1");
 }
 
-#[test]
+#[test(busy)]
 fn large_collections_are_renamed_copied_stored_and_trimmed() {
     let mut cluster = Cluster::new(4, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
@@ -73,7 +73,7 @@ fn a_step_over_the_setting_changes_nothing_and_shows_in_health() {
     await_latest(&cluster, "table", "EVAL on \"delayed\"");
 }
 
-#[test]
+#[test(busy)]
 fn a_large_element_is_exported_imported_and_restored() {
     let mut cluster = Cluster::new(3, 3);
     let (mut client, large) = (Client::of(&mut cluster.nodes[0]), "0123456789".repeat(300_000));
@@ -140,7 +140,7 @@ fn a_script_that_only_reads_is_served_beside_writers_on_all_owners() {
     });
 }
 
-#[test]
+#[test(busy)]
 fn a_script_scans_for_more_keys_than_a_transaction_holds_and_deletes_them() {
     let mut cluster = Cluster::new(1, 1);
     let mut client = Client::of(&mut cluster.nodes[0]);

@@ -3,13 +3,13 @@
 use super::bounds::keyspace;
 use super::client::{Client, Value, encode};
 use crate::common::cluster::Cluster;
-use crate::common::{PATIENCE, Stop, wait_out, wait_until};
+use crate::common::{PATIENCE, Stop, Timer, wait_out, wait_until};
 use gtstore::client::{Op, Reason, Transaction};
 use gtstore_protocol::ring::{Conflict, Durability};
 use gtstore_protocol::types::{NodeId, SectorId};
 use gtstore_protocol::wire::client::Rejection;
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub fn clients(cluster: &mut Cluster) -> Vec<Client> {
     cluster.nodes.iter_mut().map(Client::of).collect()
@@ -78,7 +78,7 @@ fn a_string_is_shared_with_other_protocols_and_a_collection_is_never_taken_for_o
     assert_eq!(client.ask("TYPE list"), "string");
 }
 
-#[test]
+#[test(story)]
 fn exec_fails_after_every_change_of_a_watched_key_and_after_nothing_else() {
     let mut cluster = Cluster::new(3, 3);
     let [mut ann, mut bob, _] = <[Client; 3]>::try_from(clients(&mut cluster)).ok().unwrap();
@@ -149,9 +149,9 @@ fn a_busy_key_ends_at_its_time() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);
     assert_eq!(client.ask("SET count 1 PX 200"), "OK");
-    let began = Instant::now();
+    let patience = Timer::start(PATIENCE);
     while client.ask("INCR count") != "1" {
-        assert!(began.elapsed() < PATIENCE, "each INCR puts the end off");
+        assert!(!patience.is_over(), "each INCR puts the end off");
     }
 }
 
@@ -293,7 +293,7 @@ fn a_refused_command_on_a_large_collection_gives_the_true_reason_and_removes_not
     assert_eq!(client.run("LMPOP 2 {q}none {q} LEFT COUNT 90").items()[1].items().len(), 90);
 }
 
-#[test]
+#[test(busy)]
 fn commands_of_a_pipeline_do_not_fail_for_the_limits_of_a_batch() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);

@@ -7,10 +7,6 @@ use crate::common::cluster::Cluster;
 use crate::common::wait_until;
 use crate::http::http;
 use gtstore_protocol::ring::{Conflict, Durability};
-use std::time::{Duration, Instant};
-
-/// A key is invalidated without a change if its node takes this long to learn when it expires.
-const EXPIRY_WAIT: Duration = Duration::from_secs(1);
 
 pub const EVERYTHING: &str = r#">["invalidate", nil]"#;
 
@@ -47,39 +43,15 @@ fn cache(client: &mut Client, read: &str) -> String {
     })
 }
 
-/// Caches a value to which `write` gives 1.5 s to live. It is written anew if a stall has used up too much of that.
-fn cache_brief(reader: &mut Client, read: &str, mut write: impl FnMut()) -> String {
-    wait_until("a value that is cached in time", || {
-        let began = Instant::now();
-        write();
-        Some(cache(reader, read)).filter(|_| began.elapsed() < EXPIRY_WAIT)
-    })
-}
-
-/// The push that follows a change. One of three nodes may answer its first poll late, which empties the caches once.
-/// The change is then repeated.
-fn push_after(reader: &mut Client, mut change: impl FnMut(&mut Client)) -> String {
-    change(reader);
-    let push = next(reader);
-    if push != EVERYTHING {
-        return push;
-    }
-    change(reader);
-    next(reader)
-}
-
-#[test]
+#[test(alone)]
 fn a_write_by_any_port_at_another_node_invalidates_a_key() {
     let (mut cluster, mut writer) = start(3, &[]);
     let mut reader = track(Client::of(&mut cluster.nodes[1]), "ON");
     let (mut store, mut web) = (cluster.store_in("redis-0", 0), http(&mut cluster.nodes[2]));
     let mut expect = |key: &str, write: &mut dyn FnMut()| {
-        let mut values = Vec::new();
-        let push = push_after(&mut reader, |reader| {
-            values.push(cache(reader, &format!("GET {key}")));
-            write();
-        });
-        assert_eq!((values[0].as_str(), push), ("nil", invalidation(key)));
+        assert_eq!(cache(&mut reader, &format!("GET {key}")), "nil");
+        write();
+        assert_eq!(next(&mut reader), invalidation(key));
     };
     expect("redis", &mut || assert_eq!(writer.ask("SET redis 1"), "OK"));
     expect("", &mut || assert_eq!(writer.ask("SET  1"), "OK"));
@@ -89,7 +61,7 @@ fn a_write_by_any_port_at_another_node_invalidates_a_key() {
     expect("http", &mut || assert!(web.ask("PUT", "/v1/kv/http?keyspace=redis-0", "", b"1").status < 300));
 }
 
-#[test]
+#[test(alone)]
 fn a_key_or_field_that_nobody_reads_is_invalidated_when_it_expires() {
     let (mut cluster, mut writer) = start(1, &[]);
     let mut reader = track(Client::of(&mut cluster.nodes[0]), "ON");
@@ -97,16 +69,15 @@ fn a_key_or_field_that_nobody_reads_is_invalidated_when_it_expires() {
     for (key, fields) in [("flat", " lasting 1"), ("paged", &many)] {
         writer.ask(&format!("HSET {key} brief 1{fields}"));
         assert_eq!(writer.ask(&format!("OBJECT NEXTEXPIRY {key} 0")), "-1");
-        let writes = [format!("HSET {key} brief 1"), format!("HPEXPIRE {key} 1500 FIELDS 1 brief")];
-        let write = || drop(pipeline(&mut writer, &writes));
-        assert_eq!(cache_brief(&mut reader, &format!("HGET {key} brief"), write), r#""1""#);
+        writer.ask(&format!("HPEXPIRE {key} 1500 FIELDS 1 brief"));
+        assert_eq!(cache(&mut reader, &format!("HGET {key} brief")), r#""1""#);
         assert_eq!(next(&mut reader), invalidation(key));
         assert_eq!(writer.ask(&format!("HGET {key} brief")), "nil");
         let looks = [0, 600_000].map(|past_ms| writer.ask(&format!("OBJECT NEXTEXPIRY {key} {past_ms}")));
         assert_eq!(looks, ["-1", "0"]);
     }
-    let write = || drop(writer.ask("SET session 1 PX 1500"));
-    assert_eq!(cache_brief(&mut reader, "GET session", write), r#""1""#);
+    writer.ask("SET session 1 PX 1500");
+    assert_eq!(cache(&mut reader, "GET session"), r#""1""#);
     assert_eq!([next(&mut reader), writer.ask("GET session")], [invalidation("session"), "nil".to_owned()]);
 }
 
@@ -147,14 +118,14 @@ fn a_client_hears_of_its_own_write_or_flush_before_the_reply() {
     }
 }
 
-#[test]
+#[test(alone)]
 fn tracking_outlives_one_node_and_ends_with_the_second() {
     let (mut cluster, _) = start(3, &[]);
     let mut reader = track(Client::of(&mut cluster.nodes[2]), "ON BCAST PREFIX k");
     let mut writer = Client::of(&mut cluster.nodes[1]);
     cluster.nodes[0].kill();
-    let write = |_: &mut Client| wait_until("a write", || (writer.ask("SET k 1") == "OK").then_some(()));
-    assert_eq!(push_after(&mut reader, write), invalidation("k"));
+    wait_until("a write", || (writer.ask("SET k 1") == "OK").then_some(()));
+    assert_eq!(next(&mut reader), invalidation("k"));
 
     cluster.nodes[1].kill();
     wait_until("the last push", || (next(&mut reader) == EVERYTHING).then_some(()));
@@ -165,7 +136,7 @@ fn tracking_outlives_one_node_and_ends_with_the_second() {
     assert_eq!(again.ask("CLIENT GETREDIR"), "-1");
 }
 
-#[test]
+#[test(alone)]
 fn the_oldest_keys_are_invalidated_when_the_tracked_ones_pass_their_part_of_the_budget() {
     let (mut cluster, mut writer) = start(1, &["--memory-bytes", "128MiB"]);
     let mut tracked = || {
@@ -175,20 +146,17 @@ fn the_oldest_keys_are_invalidated_when_the_tracked_ones_pass_their_part_of_the_
             .unwrap()
     };
     let key = |at: usize| format!("{at:0>900}");
-    wait_until("reads that no stall has held up", || {
-        let (mut reader, began) = (track(Client::of(&mut cluster.nodes[0]), "ON"), Instant::now());
-        // A budget of 128 MiB leaves 4 MiB for tracked keys.
-        let first_push = (0..50).find_map(|batch| {
-            let keys: Vec<_> = (0..100).map(|at| key(100 * batch + at)).collect();
-            Some(reader.ask(&format!("EXISTS {}", keys.join(" ")))).filter(|heard| heard != "0")
-        });
-        let (first_push, count) = (first_push.unwrap(), tracked());
-        let is_for_room = first_push.contains(&key(0)) && (1000..(4 << 20) / 900).contains(&count);
-        assert!(is_for_room || began.elapsed() >= EXPIRY_WAIT, "{count} keys after {first_push:.2000}");
-        drop(reader);
-        wait_until("the keys to be dropped", || (tracked() == 0).then_some(()));
-        is_for_room.then_some(())
+    let mut reader = track(Client::of(&mut cluster.nodes[0]), "ON");
+    // A budget of 128 MiB leaves 4 MiB for tracked keys.
+    let first_push = (0..50).find_map(|batch| {
+        let keys: Vec<_> = (0..100).map(|at| key(100 * batch + at)).collect();
+        Some(reader.ask(&format!("EXISTS {}", keys.join(" ")))).filter(|heard| heard != "0")
     });
+    let (first_push, count) = (first_push.unwrap(), tracked());
+    let is_for_room = first_push.contains(&key(0)) && (1000..(4 << 20) / 900).contains(&count);
+    assert!(is_for_room, "{count} keys after {first_push:.2000}");
+    drop(reader);
+    wait_until("the keys to be dropped", || (tracked() == 0).then_some(()));
 }
 
 #[test]

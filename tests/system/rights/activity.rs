@@ -51,16 +51,16 @@ fn looking_at_the_keys_of_requests_is_audited() {
     wait_until("the audit", || audit().contains("activity").then_some(()));
 }
 
-#[test]
+#[test(alone)]
 fn health_names_the_key_of_a_refused_command_only_to_those_who_may_read_everything() {
     let mut closed = Closed::new();
     let (ann, olga) = (closed.user("ann", &["read *", "write *"]), closed.user("olga", &["role cluster"]));
     assert!(closed.redis(&ann).ask("SETRANGE secret 100000000 x").starts_with("-ERR"));
     let (manager, tls) = (closed.cluster.manager.addr(), closed.cluster.admin());
     for (token, sees_key) in [(&ann, true), (&olga, false)] {
-        // A report leaves out a node that takes over a second to answer.
         let check = |ask: &dyn Fn() -> String| {
-            let report = wait_until("the refusal", || Some(ask()).filter(|it| it.contains("SETRANGE")));
+            let report = ask();
+            assert!(report.contains("SETRANGE"), "{report}");
             assert_eq!(report.contains("secret"), sees_key, "{report}");
         };
         let args = ["-m", &manager, "--tls", text(&tls), "health"];

@@ -2,6 +2,7 @@
 
 use super::{Closed, bearer, hash};
 use crate::common::client::Client;
+use crate::common::gate::stopwatch;
 use crate::common::installed;
 use crate::common::secure::{printed, text};
 use crate::http::client::basic;
@@ -11,7 +12,7 @@ use gtstore_access::admin::{Change, UserEdit};
 use gtstore_net::limits::STRANGER_TIMEOUT;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 fn with_password(closed: &Closed, user: &str, password: &str) -> Client {
     Client::with(
@@ -20,7 +21,7 @@ fn with_password(closed: &Closed, user: &str, password: &str) -> Client {
     )
 }
 
-#[test]
+#[test(story)]
 fn a_password_lets_in_at_every_door_until_it_is_changed_and_is_written_nowhere() {
     let mut closed = Closed::new();
     closed.user("ann", &["read *", "write *"]);
@@ -95,7 +96,7 @@ fn each_request_on_a_proxys_connection_has_only_its_own_login() {
     }
 }
 
-#[test]
+#[test(alone)]
 fn the_sessions_of_a_dropped_user_end_within_a_second_even_if_they_only_listen() {
     let mut closed = Closed::new();
     let (ann, bob) = (closed.user("ann", &["read *", "write *"]), closed.user("bob", &["read *"]));
@@ -107,7 +108,7 @@ fn the_sessions_of_a_dropped_user_end_within_a_second_even_if_they_only_listen()
     assert_eq!(monitor.ask("MONITOR"), "OK");
 
     closed.change(Change::DropUser("ann".to_owned()));
-    let dropped = Instant::now();
+    let dropped = stopwatch();
     assert_eq!(other.ask("ECHO unseen"), "\"unseen\"");
     assert!(native.next().is_err());
     while !events.line().is_empty() {}
@@ -187,7 +188,7 @@ fn without_tls_only_the_health_checks_answer_and_with_it_a_certificate_is_a_logi
     assert_eq!([set("ann:1"), set("bob:1")], ["OK", "NOPERM ann lacks a right: write redis-0/bob:1"]);
 }
 
-#[test]
+#[test(alone)]
 fn a_connection_that_has_logged_out_has_a_strangers_time_again() {
     let mut closed = Closed::new();
     let token = closed.user("ann", &["read *"]);
@@ -197,7 +198,7 @@ fn a_connection_that_has_logged_out_has_a_strangers_time_again() {
         [&*bearer(&token), ""].map(|login| http.ask("GET", "/v1/about", login, b"").status),
         [200, 401]
     );
-    let start = Instant::now();
+    let start = stopwatch();
     assert!(redis.receive().is_err() && http.is_closed() && start.elapsed() < 2 * STRANGER_TIMEOUT);
     assert_eq!(kept.ask("PING"), "PONG");
 }

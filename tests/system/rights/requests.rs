@@ -2,6 +2,7 @@
 
 use super::{Closed, bearer, probes};
 use crate::bulk::{bundled, load};
+use crate::common::Timer;
 use crate::common::client::{terms, time_left};
 use crate::common::secure::{gtstore, printed};
 use crate::redis::client::encode;
@@ -15,7 +16,7 @@ use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, Da
 use gtstore_values::{call::Call, single_key::Head};
 use serde_json::json;
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 fn store(closed: &Closed, token: &str) -> Store {
     let options = StoreOptions::new(&closed.cluster.nodes[0].addr());
@@ -27,7 +28,7 @@ fn mixed_keys() -> Vec<String> {
     (0..200).map(|at| format!("{}:{at}", if at % 50 == 25 { "bob" } else { "ann" })).collect()
 }
 
-#[test]
+#[test(story)]
 fn of_the_writes_in_a_pack_or_a_pipeline_exactly_the_allowed_ones_are_applied() {
     let mut closed = Closed::new();
     let (token, keys) = (closed.user("ann", &["write */ann:*"]), mixed_keys());
@@ -226,10 +227,10 @@ fn a_redis_client_over_its_rate_is_slowed_and_loses_nothing() {
     let mut closed = Closed::new();
     let token =
         closed.limited_user("ann", &["write *"], Limits { requests_per_s: Some(100), bytes_per_s: None });
-    let (start, mut redis) = (Instant::now(), closed.redis(&token));
+    let (second, mut redis) = (Timer::start(Duration::from_secs(1)), closed.redis(&token));
     redis.send(&mixed_keys().iter().flat_map(|key| encode(&["SET", key, "x"])).collect::<Vec<_>>()).unwrap();
     assert!((0..200).all(|_| redis.receive().unwrap().to_string() == "OK"));
-    assert!(start.elapsed() >= Duration::from_secs(1), "200 at 100 a second, of which 100 at once");
+    assert!(second.is_over(), "200 at 100 a second, of which 100 at once");
 }
 
 #[test]

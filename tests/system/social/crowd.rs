@@ -4,12 +4,13 @@
 
 use super::{Social, contents};
 use crate::common::cluster::Cluster;
+use crate::common::gate::stopwatch;
 use crate::common::{Stop, from_env, wait_out, wait_until};
 use gtstore::client::{ErrorKind, Store};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const PEOPLE: u64 = 200;
 /// Two people want each name.
@@ -185,7 +186,7 @@ fn check_end(mut stored: BTreeMap<String, String>, people: &[Person<'_>]) {
     assert_eq!(stored, BTreeMap::new(), "keys of deleted posts or users are left");
 }
 
-#[test]
+#[test(alone)]
 fn names_stay_unique_and_posts_whole_while_nodes_die_and_join() {
     let length = Duration::from_secs(from_env("GTSTORE_SOCIAL_SECONDS").unwrap_or(3));
     let mut cluster = Cluster::new(4, 3);
@@ -197,7 +198,7 @@ fn names_stay_unique_and_posts_whole_while_nodes_die_and_join() {
         Person { copies: &copies, counts: &counts, number, random: number, user, name, posts }
     };
     let mut people: Vec<_> = (0..PEOPLE).map(person).collect();
-    let (start, mut kills, mut seen_whole) = (Instant::now(), 0, 0);
+    let (start, mut kills, mut seen_whole) = (stopwatch(), 0, 0);
     std::thread::scope(|scope| {
         let _guard = stop.guard();
         for person in &mut people {

@@ -28,7 +28,7 @@ fn stored(node: &Server) -> [Level; 2] {
     [table_level(&read("table")), Manifest::decode(&read("manifest")).unwrap().level]
 }
 
-#[test]
+#[test(story)]
 fn an_upgrade_is_finished_only_with_every_node_and_then_shuts_old_programs_out() {
     let mut cluster = Cluster::at_old_level(3, 3);
     cluster.create_strong("bank", Durability::Sync);

@@ -2,6 +2,7 @@
 
 use super::{View, contents, fill, next, scale};
 use crate::common::cluster::Cluster;
+use crate::common::gate::stopwatch;
 use crate::common::{Stop, wait_until};
 use crate::http::metric;
 use gtstore::client::{Call, Conflict, Durability, ErrorKind, Reason, Store, WatchEvent, WatchFrom, Watched};
@@ -65,15 +66,12 @@ fn watch_through_three_kills_and_a_join(mut cluster: Cluster) -> usize {
     view.resets - 1
 }
 
-#[test]
+#[test(alone)]
 fn one_call_without_a_wait_is_enough_to_connect() {
     let cluster = Cluster::new(1, 1);
     let store = cluster.store();
-    // A busy machine may take too long for one try.
-    let first = wait_until("an event in a watch's first call", || {
-        store.watch(Watched::prefix(""), WatchFrom::Present).unwrap().next_within(Duration::ZERO).unwrap()
-    });
-    assert_eq!(first, WatchEvent::Reset);
+    let mut watch = store.watch(Watched::prefix(""), WatchFrom::Present).unwrap();
+    assert_eq!(watch.next_within(Duration::ZERO).unwrap(), Some(WatchEvent::Reset));
 }
 
 #[test]
@@ -90,7 +88,7 @@ fn a_watcher_of_eventual_keys_is_reset_by_crashes_and_ends_equal_to_the_store() 
     assert!(watch_through_three_kills_and_a_join(cluster) > 0);
 }
 
-#[test]
+#[test(story)]
 fn a_position_outlasts_a_restart_and_gives_only_what_has_changed() {
     let mut cluster = Cluster::new(1, 1);
     cluster.create_keyspace("data", Conflict::Lww, Durability::Sync);
@@ -163,7 +161,7 @@ fn a_watcher_that_stands_still_costs_little_and_catches_up_with_large_values() {
     view.reach(&mut watch, &contents(&mut store));
 }
 
-#[test]
+#[test(alone)]
 fn each_of_a_crowd_of_watchers_hears_of_its_own_key() {
     let mut cluster = Cluster::new(3, 3);
     cluster.create_strong("data", Durability::Os);
@@ -182,8 +180,7 @@ fn each_of_a_crowd_of_watchers_hears_of_its_own_key() {
     };
     hear_all(&|_, event| *event == WatchEvent::Synced);
     assert_eq!(metric(&mut cluster.nodes[0], "gtstore_watches"), count as f64);
-    let (kib, began) =
-        (cluster.nodes[0].process().resident_kib().saturating_sub(before_kib), std::time::Instant::now());
+    let (kib, began) = (cluster.nodes[0].process().resident_kib().saturating_sub(before_kib), stopwatch());
     fill(&mut store, 1..count + 1, "value");
     hear_all(&|id, event| matches!(event, WatchEvent::Put { key, .. } if *key == format!("key:{id}")));
     eprintln!("{count} watchers take {kib} KiB; all keys were written and reported in {:?}", began.elapsed());

@@ -24,7 +24,7 @@ fn make_anew(cluster: &Cluster) {
     cluster.create_strong("data", Durability::Os);
 }
 
-#[test]
+#[test(story)]
 fn strings_expiries_and_collections_arrive_and_a_restarted_mirror_goes_on() {
     let (mut source, mut target) = (Cluster::new(3, 3), Cluster::new(1, 1));
     let mut redis = Client::of(&mut source.nodes[0]);

@@ -116,12 +116,9 @@ fn a_stream_ends_with_an_error_at_a_node_that_has_left_or_is_cut_off_and_at_a_ma
         while event(&mut stream, &mut String::new())["event"] != "synced" {}
         stream
     };
-    let expect_error = |mut stream: Http, why: &str, repeats_max: usize| {
+    let expect_error = |mut stream: Http, why: &str, may_resume: bool| {
         let mut error = event(&mut stream, &mut String::new());
-        for _ in 0..repeats_max {
-            if error["event"] != "deleted" {
-                break;
-            }
+        while may_resume && error["event"] == "deleted" {
             error = event(&mut stream, &mut String::new());
         }
         assert!(error["code"] == "unavailable" && error["detail"].to_string().contains(why), "{error}");
@@ -130,11 +127,11 @@ fn a_stream_ends_with_an_error_at_a_node_that_has_left_or_is_cut_off_and_at_a_ma
     let [alone, _, _, leaving] = &mut cluster.nodes[..] else { panic!() };
     let [alone, leaving, at_manager] = [alone, leaving, &mut cluster.manager].map(open);
     assert!(start(&cluster, &["cluster", "leave", &cluster.nodes[3].addr(), "--apply"]).wait().success());
-    expect_error(leaving, "has left the cluster", 0);
+    expect_error(leaving, "has left the cluster", false);
     cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
-    expect_error(alone, "too few of the others", 0);
+    expect_error(alone, "too few of the others", false);
     cluster.nodes[0].kill();
-    // Each node at which the manager has resumed the watch reports the key's state again. On a busy machine it may
-    // resume at a node more than once, so the bound is generous.
-    expect_error(at_manager, "resume the watch", 100);
+    // Each node at which the manager has resumed the watch reports the key's state again. The tests of
+    // the ports' service count these reports on the virtual clock.
+    expect_error(at_manager, "resume the watch", true);
 }

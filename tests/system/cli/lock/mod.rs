@@ -3,11 +3,12 @@
 mod transparent;
 
 use super::{Dev, GTSTORE, code, is_running, job, kill, run, text};
-use crate::common::wait_until;
+use crate::common::gate::stopwatch;
+use crate::common::{Timer, wait_until};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A lease that no test outlasts.
 const LONG: Duration = Duration::from_secs(600);
@@ -84,13 +85,13 @@ fn a_lock_outlasts_its_lease_and_a_node_and_is_released_after_a_signal() {
     dev.in_strong("lock job --no-wait -- true");
 }
 
-#[test]
+#[test(alone)]
 fn without_a_majority_even_a_stubborn_command_ends_within_the_lease() {
     let dev = Dev::strong();
     let lease = 2 * SHORT;
     let mut held = Held::start(&dev, lease, "");
     dev.pids()[..2].iter().for_each(|&pid| kill("KILL", pid));
-    let cut_off = Instant::now();
+    let cut_off = stopwatch();
     wait_until("the command ends", || (!held.is_at_work()).then_some(()));
     assert!(cut_off.elapsed() < lease);
     assert_eq!(held.end(), 5);
@@ -129,7 +130,7 @@ fn the_command_dies_with_its_holder_even_if_the_other_process_cannot_act() {
     assert_eq!(held.end(), 128 + 9);
 }
 
-#[test]
+#[test(story)]
 fn holders_take_turns_with_rising_fences() {
     let dev = Dev::strong();
     let fences = Mutex::new(Vec::new());
@@ -151,10 +152,10 @@ fn a_lock_is_renewed_while_its_program_is_busy_until_it_is_broken() {
     let dev = Dev::strong();
     let mut store = dev.strong_store();
     let first = store.lock("job", SHORT).unwrap();
-    let taken = std::time::Instant::now();
+    let lease = Timer::start(SHORT);
     wait_until("the lock has outlived its first lease", || {
         assert!(first.is_held());
-        (taken.elapsed() >= SHORT).then_some(())
+        lease.is_over().then_some(())
     });
     assert!(first.is_held() && store.try_lock("job", LONG, Duration::ZERO).unwrap().is_none());
     store.delete("job").unwrap();

@@ -3,8 +3,9 @@
 //! Each teller makes a fixed sequence of transfers, and counts them in a key within the same transactions. The counts
 //! in a read therefore determine every balance in it. They also make it safe to repeat an unknown transfer.
 
-use super::{BLOCKED_MS_MAX, KEYSPACE, cluster, number, size, take_turn};
+use super::{BLOCKED_MS_MAX, KEYSPACE, cluster, number, size};
 use crate::common::cluster::Cluster;
+use crate::common::gate::stopwatch;
 use crate::common::{Stop, wait_out, wait_until};
 use crate::loopback::membership::{kill_and_replace, leave_for_new};
 use gtstore::client::{
@@ -93,7 +94,7 @@ impl Transfer {
 
 impl Times {
     fn commit(&mut self, account: usize) {
-        let before = self.committed[account].replace(Instant::now());
+        let before = self.committed[account].replace(stopwatch());
         self.gap = self.gap.max(before.map_or(Duration::ZERO, |before| before.elapsed()));
     }
 }
@@ -147,7 +148,7 @@ impl Bank {
 
     /// Repeats a call until it succeeds. Returns its result and the time that all tries took.
     fn insist<T>(&self, mut call: impl FnMut() -> Result<T, Error>) -> (T, Duration) {
-        let began = Instant::now();
+        let began = stopwatch();
         wait_until("a transaction that is answered", || {
             let result = call();
             let (took, error) = (began.elapsed(), result.as_ref().err());
@@ -201,8 +202,7 @@ impl Books {
 
 /// Runs the clients while `harm` runs, which returns what it did.
 fn conserves_money(nodes: usize, harm: impl FnOnce(&mut Cluster, &Bank) -> String) {
-    let _turn = take_turn();
-    let (mut cluster, bank, began) = (cluster(nodes), &Bank::default(), Instant::now());
+    let (mut cluster, bank, began) = (cluster(nodes), &Bank::default(), stopwatch());
     let mut store = cluster.store_in(KEYSPACE, 0);
     bank.insist(|| store.put_all((0..ACCOUNTS).map(|at| (account(at), OPENING_BALANCE.to_string()))));
     let mark_all = || (0..ACCOUNTS).for_each(|account| bank.times.lock().unwrap().commit(account));
@@ -248,10 +248,10 @@ fn conserves_money(nodes: usize, harm: impl FnOnce(&mut Cluster, &Bank) -> Strin
     assert!(gap <= BLOCKED_MAX, "an account had no commit for {gap:?}");
 }
 
-#[test]
+#[test(alone)]
 fn money_is_conserved_while_a_coordinator_is_killed_each_second() {
     conserves_money(4, |cluster, bank| {
-        let (began, kills) = (Instant::now(), size(4, 600));
+        let (began, kills) = (stopwatch(), size(4, 600));
         for kill in (0..kills).take_while(|_| !bank.stop.is_set()) {
             wait_out(Duration::from_secs(kill + 1).saturating_sub(began.elapsed() + RUSH));
             let at = kill as usize % cluster.nodes.len();
@@ -262,7 +262,7 @@ fn money_is_conserved_while_a_coordinator_is_killed_each_second() {
     });
 }
 
-#[test]
+#[test(alone)]
 fn money_is_conserved_while_each_node_is_killed_and_replaced() {
     conserves_money(3, |cluster, bank| {
         for at in 0..3 {
@@ -273,7 +273,7 @@ fn money_is_conserved_while_each_node_is_killed_and_replaced() {
     });
 }
 
-#[test]
+#[test(alone)]
 fn money_is_conserved_while_each_node_leaves_for_a_new_one() {
     conserves_money(3, |cluster, bank| {
         for at in 0..3 {

@@ -1,13 +1,13 @@
 //! Many clients run transactions on the same keys: each is atomic, isolated, and applied once.
 
-use super::{BLOCKED_MS_MAX, KEYSPACE, cluster, number, patient_store, size, take_turn};
+use super::{BLOCKED_MS_MAX, KEYSPACE, cluster, number, patient_store, size};
 use crate::common::Stop;
+use crate::common::gate::stopwatch;
 use crate::common::proxy::Proxy;
 use gtstore::client::{Error, Op, Store, StoreOptions, Transaction};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::Instant;
 
 /// Runs clients with the numbers from 0 on threads, and returns their results in that order.
 fn together<T: Send>(clients: usize, client: impl Fn(usize) -> T + Sync) -> Vec<T> {
@@ -18,9 +18,8 @@ fn together<T: Send>(clients: usize, client: impl Fn(usize) -> T + Sync) -> Vec<
     })
 }
 
-#[test]
+#[test(alone)]
 fn readers_never_see_a_mix_of_what_eight_threads_put_into_32_keys() {
-    let _turn = take_turn();
     const WRITERS: usize = 8;
     const READERS: usize = 8;
     const KEYS: usize = 32;
@@ -28,8 +27,7 @@ fn readers_never_see_a_mix_of_what_eight_threads_put_into_32_keys() {
     // Each client names the keys in another order.
     let keys = |id: usize| (0..KEYS).map(move |at| format!("key-{}", (at * (2 * id + 1) + id) % KEYS));
     let options = patient_store(&cluster, 0).options().clone();
-    let (stop, writes, reads, began) =
-        (Stop::default(), AtomicU64::new(0), AtomicU64::new(0), Instant::now());
+    let (stop, writes, reads, began) = (Stop::default(), AtomicU64::new(0), AtomicU64::new(0), stopwatch());
     let seen = together(WRITERS + READERS, |id| {
         let _working = stop.guard();
         let (mut store, mut seen) = (Store::open(options.clone()).unwrap(), BTreeSet::new());
@@ -61,9 +59,8 @@ fn readers_never_see_a_mix_of_what_eight_threads_put_into_32_keys() {
     );
 }
 
-#[test]
+#[test(alone)]
 fn transfers_are_applied_once_and_return_their_first_results_although_connections_are_cut() {
-    let _turn = take_turn();
     const CLIENTS: usize = 8;
     const ACCOUNTS: [&str; 5] = ["ann", "bob", "cat", "dan", "eve"];
     let (cluster, each, proxy) = (cluster(3), size(30, 5000) as usize, Arc::<Proxy>::default());
@@ -112,9 +109,8 @@ fn transfers_are_applied_once_and_return_their_first_results_although_connection
     assert_eq!(store.get_all(ACCOUNTS).unwrap().into_iter().map(number).collect::<Vec<_>>(), balances);
 }
 
-#[test]
+#[test(alone)]
 fn closures_and_single_increments_of_the_same_keys_lose_nothing() {
-    let _turn = take_turn();
     const CLOSURES: usize = 4;
     let (cluster, each, runs) = (cluster(3), size(10, 1000) as i64, AtomicU64::new(0));
     let options = patient_store(&cluster, 0).options().clone();
@@ -147,9 +143,8 @@ fn closures_and_single_increments_of_the_same_keys_lose_nothing() {
     assert_eq!(held.into_iter().map(number).collect::<Vec<_>>(), [closures, closures + each]);
 }
 
-#[test]
+#[test(alone)]
 fn the_load_generator_verifies_its_transactions() {
-    let _turn = take_turn();
     let cluster = cluster(3);
     let load = |args: &str| {
         let mut load = std::process::Command::new(env!("CARGO_BIN_EXE_gtstore-load"));

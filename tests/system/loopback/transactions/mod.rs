@@ -1,7 +1,8 @@
 //! Transactions through the library, on real processes.
 //!
-//! `GTSTORE_TXN_PERCENT=100 cargo test --release --test system loopback::transactions -- --nocapture` runs the tests
-//! that repeat something at their full size, and prints their figures. By default each takes a few seconds.
+//! `GTSTORE_TXN_PERCENT=100 cargo test --release --test system loopback::transactions -- --include-ignored --nocapture`
+//! runs the tests that repeat something at their full size, and prints their figures. By default each takes a few
+//! seconds.
 
 mod bank;
 mod contention;
@@ -12,7 +13,6 @@ use crate::common::cluster::Cluster;
 use crate::common::from_env;
 use gtstore::client::{Store, StoreOptions};
 use gtstore_protocol::ring::Durability;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 const KEYSPACE: &str = "strong";
 /// No transaction may wait longer for another.
@@ -21,13 +21,6 @@ const BLOCKED_MS_MAX: u32 = 10_000;
 /// The size of a test: the share of `full` that the environment asks for, and at least `short`.
 fn size(short: u64, full: u64) -> u64 {
     short.max(full * from_env("GTSTORE_TXN_PERCENT").unwrap_or(0) / 100)
-}
-
-/// The tests with many busy clients take turns. They are listed together and would all start at once, and each would
-/// count the CPU time of the others against [`BLOCKED_MS_MAX`].
-fn take_turn() -> MutexGuard<'static, ()> {
-    static TURN: Mutex<()> = Mutex::new(());
-    TURN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn cluster(nodes: usize) -> Cluster {

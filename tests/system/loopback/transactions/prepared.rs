@@ -79,7 +79,7 @@ fn waits_through_sigkill(commit: bool) {
     store.put_all(OLD.map(|(key, _)| (key, "free"))).unwrap();
 }
 
-#[test]
+#[test(story)]
 fn a_prepared_transaction_outlives_sigkill_of_all_processes_and_is_committed() {
     waits_through_sigkill(true);
 }

@@ -1,13 +1,13 @@
 //! What one transaction does: its branches, keyspaces, lifetimes and limits.
 
 use super::{assert_holds, cluster, patient_store};
-use crate::common::wait_until;
+use crate::common::{Timer, wait_until};
 use gtstore::client::{
     Action, Bytes, Comparison, Error, ErrorKind, Lifetime, Op, Reason, Relation, Transaction,
 };
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::ring::Durability;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A transaction that puts the key "witness", and then does this.
 fn witnessed(ops: impl IntoIterator<Item = Op>) -> Transaction {
@@ -20,7 +20,7 @@ fn assert_refused<T: std::fmt::Debug>(result: Result<T, Error>, reason: Reason) 
     assert_eq!((error.kind, error.reason), (ErrorKind::Usage, Some(reason)), "{error}");
 }
 
-#[test]
+#[test(story)]
 fn the_comparisons_choose_one_branch_and_its_operations_see_each_other() {
     let cluster = cluster(3);
     let mut store = patient_store(&cluster, 0);
@@ -164,7 +164,7 @@ fn lifetimes_are_set_kept_and_removed_as_by_single_commands() {
     let mut store = patient_store(&cluster, 0);
     let long = ["appended", "replaced", "persisted", "shortened"].map(|key| Op::put(key, "1").with_ttl(LONG));
     store.commit(witnessed(long)).unwrap();
-    let began = Instant::now();
+    let lifetime = Timer::start(SHORT);
     let changes = witnessed([
         Op::put("put", "1").with_ttl(SHORT),
         Op::increment("created", 1).with_ttl(SHORT),
@@ -181,7 +181,7 @@ fn lifetimes_are_set_kept_and_removed_as_by_single_commands() {
     wait_until("the short lifetimes to end", || {
         store.commit(all_ended.clone()).unwrap().succeeded.then_some(())
     });
-    assert!(began.elapsed() >= SHORT, "they ended after {:?}", began.elapsed());
+    assert!(lifetime.is_over(), "they ended early");
     assert_holds(&mut store, &short.map(|key| (key, "")));
     assert_holds(&mut store, &[("appended", "12"), ("replaced", "2"), ("persisted", "1")]);
     for key in ["witness", "replaced", "persisted"] {

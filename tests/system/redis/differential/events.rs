@@ -21,7 +21,7 @@ fn runs_cause_the_events_of_redis() {
     compare(1);
 }
 
-#[test]
+#[test(busy)]
 fn commands_across_groups_cause_the_events_of_redis() {
     compare(2);
 }

@@ -45,7 +45,7 @@ fn draw(pattern: &str, rng: &mut Rng) -> Vec<String> {
     words
 }
 
-#[test]
+#[test(busy)]
 fn large_collections_answer_as_in_redis() {
     let Some((_redis, addr)) = start_redis() else { return };
     let (_, is_current) = version_of(&addr);

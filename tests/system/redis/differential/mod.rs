@@ -28,17 +28,17 @@ const CURRENT: (u32, u32) = (8, 8);
 const UNEXPLAINED_MAX: usize = 20;
 const _: () = assert!(DIFFERENCES.len() <= 20);
 
-#[test]
+#[test(busy)]
 fn one_node_answers_as_redis_does() {
     compare(1);
 }
 
-#[test]
+#[test(busy)]
 fn three_nodes_answer_as_redis_does() {
     compare(3);
 }
 
-#[test]
+#[test(busy)]
 fn five_nodes_with_different_keys_answer_as_redis_does() {
     compare(5);
 }

@@ -73,7 +73,7 @@ fn draw(pattern: &str, step: u64, rng: &mut Rng) -> Vec<String> {
     words
 }
 
-#[test]
+#[test(busy)]
 fn large_streams_answer_as_in_redis() {
     let Some((_redis, addr)) = start_redis() else { return };
     let is_current = Client::connect(&addr).unwrap().ask("XNACK").contains("wrong number of arguments");

@@ -33,7 +33,7 @@ fn draw(choices: &str, rng: &mut Rng) -> Vec<String> {
     pattern.split(' ').map(word).collect()
 }
 
-#[test]
+#[test(busy)]
 fn large_strings_answer_as_in_redis() {
     let Some((_redis, addr)) = start_redis() else { return };
     // On four nodes some keys have other owners than the rest.

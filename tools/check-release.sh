@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# The checks before a release that .ci/run leaves out because they take long: the unoptimised tests of the README and
+# the manual, more seeds, the staleness of reads, the documentation of all crates, and a moment of each benchmark with a
+# round of the soak.
+#
+#   .ci/run && tools/check-release.sh
+#
+# It uses the build of .ci/run and the programs that it has installed, and needs root and a Docker engine too.
+set -euo pipefail
+[ $# = 0 ] || { sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0"; exit 2; }
+cd "$(dirname "$0")/.."
+# shellcheck source=.ci/common.sh
+. .ci/common.sh
+
+unoptimised() { env -u RUSTC_WORKSPACE_WRAPPER cargo test --locked "$@"; }
+# Its progress would fill the log.
+sweep() { "$GTSTORE_BIN/gtstore-sim" --seeds "$1" 2>/dev/null; }
+
+.ci/left-out --reset
+step "the README's test command" unoptimised
+step "the manual's sessions, unoptimised" unoptimised --test system manual:: -- --ignored
+step "the staleness of reads" cargo test --locked --profile ci --test staleness
+# .ci/run has run the first 60.
+step "more seeds" sweep 60..300
+step "the documentation of all crates" env RUSTDOCFLAGS="-D warnings" \
+  cargo doc --locked --no-deps --document-private-items --workspace --exclude gtstore-fuzz
+step "the benchmarks and the soak" bench/smoke.sh
+print_step_times
+.ci/left-out
