@@ -1,4 +1,4 @@
-# Sourced by .ci/run and tools/check-release.sh, at the root of the project, so that the two share one build.
+# Sourced at the root of the project by the scripts that use the profile `ci`, so that they share one build.
 # shellcheck shell=bash
 
 # The tests start clusters of their own, and must not log in to them as the user.
@@ -6,6 +6,11 @@ unset GTSTORE_CONFIG GTSTORE_TLS GTSTORE_USER GTSTORE_PASSWORD GTSTORE_TOKEN GTS
 export RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/rustc
 # The programs of the profile `ci`, for the scripts that start clusters.
 export GTSTORE_BIN=${CARGO_TARGET_DIR:-target}/ci
+# In memory, no server's sync waits behind the writes of a build or of another test.
+if [ -z "${TMPDIR-}" ] && grep ' /dev/shm ' /proc/mounts | grep -qv noexec &&
+  [ "$(df --output=avail -BG /dev/shm | tr -dc 0-9)" -ge 4 ]; then
+  export TMPDIR=/dev/shm
+fi
 
 step_times=
 # step NAME COMMAND...: runs a command under a heading, and notes its time.

@@ -8,14 +8,11 @@
 # form, and are not run.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-export GTSTORE_BIN=${CARGO_TARGET_DIR:-target}/ci GTSTORE_BENCH_SMOKE=1
+# shellcheck source=.ci/common.sh
+. .ci/common.sh
+export GTSTORE_BENCH_SMOKE=1
 built=$(cargo test --locked --profile ci --color never --no-run --bench peers --bench planner --bench node 2>&1) ||
   { echo "$built" >&2; exit 1; }
-# In memory a busy disk fails no request.
-if [ -z "${TMPDIR-}" ] && grep ' /dev/shm ' /proc/mounts | grep -qv noexec &&
-  [ "$(df --output=avail -BG /dev/shm | tr -dc 0-9)" -ge 4 ]; then
-  export TMPDIR=/dev/shm
-fi
 # shellcheck source=bench/common.sh
 . bench/common.sh
 case ${1-} in -*) usage ;; esac

@@ -186,7 +186,7 @@ fn tests_wait_on_conditions() {
     report("a test pauses only inside a helper named for polling or waiting on a condition", &broken);
 }
 
-/// `stopwatch` fails a test that does not run alone, so other tests cannot bound wall time.
+/// `stopwatch` fails a test that has no core of its own, so such a test cannot bound wall time.
 #[test]
 fn system_tests_read_the_clock_through_the_gate() {
     let is_test = |source: &&Source| {
@@ -197,7 +197,7 @@ fn system_tests_read_the_clock_through_the_gate() {
         let readings = source.code().filter(|(_, line)| has_path(line, "Instant::now"));
         broken.extend(readings.map(|(number, _)| format!("{}:{number}", source.path)));
     }
-    report("bound wall time with `stopwatch` in a `#[test(alone)]`, and let time pass with `Timer`", &broken);
+    report("bound wall time with `stopwatch` in a `#[test(timed)]`, and let time pass with `Timer`", &broken);
 }
 
 #[test]

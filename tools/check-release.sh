@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The checks before a release that .ci/run leaves out because they take long: the unoptimised tests of the README and
-# the manual, more seeds, the staleness of reads, the documentation of all crates, and a moment of each benchmark with a
-# round of the soak.
+# the manual, more seeds, the staleness of reads, the lints of a plain build, the documentation, and a moment of each
+# benchmark with a round of the soak.
 #
 #   .ci/run && tools/check-release.sh
 #
@@ -12,9 +12,12 @@ cd "$(dirname "$0")/.."
 # shellcheck source=.ci/common.sh
 . .ci/common.sh
 
-unoptimised() { env -u RUSTC_WORKSPACE_WRAPPER cargo test --locked "$@"; }
+# As a user runs them, with their files on the disk.
+unoptimised() { env -u RUSTC_WORKSPACE_WRAPPER -u TMPDIR cargo test --locked "$@"; }
 # Its progress would fill the log.
 sweep() { "$GTSTORE_BIN/gtstore-sim" --seeds "$1" 2>/dev/null; }
+# It shares the directory of .ci/run's lints.
+strictly() { CARGO_BUILD_TARGET_DIR=target/lints RUSTDOCFLAGS="-D warnings" env -u RUSTC_WORKSPACE_WRAPPER cargo "$@"; }
 
 .ci/left-out --reset
 step "the README's test command" unoptimised
@@ -22,8 +25,11 @@ step "the manual's sessions, unoptimised" unoptimised --test system manual:: -- 
 step "the staleness of reads" cargo test --locked --profile ci --test staleness
 # .ci/run has run the first 60.
 step "more seeds" sweep 60..300
-step "the documentation of all crates" env RUSTDOCFLAGS="-D warnings" \
-  cargo doc --locked --no-deps --document-private-items --workspace --exclude gtstore-fuzz
+step "the lints of a plain build" strictly clippy --locked --package gtstore -- -D warnings
+step "the documentation of the client library" \
+  strictly doc --locked --no-deps --package gtstore --lib --no-default-features --features client
+step "the documentation of all crates" \
+  strictly doc --locked --no-deps --document-private-items --workspace --exclude gtstore-fuzz
 step "the benchmarks and the soak" bench/smoke.sh
 print_step_times
 .ci/left-out

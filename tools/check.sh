@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the format, the lints and the client library's documentation. Run it before every push, beside `cargo test`.
+# Checks the format and the lints. Run it before every push, beside `cargo test`.
 #
 #   tools/check.sh
 set -euo pipefail
@@ -12,13 +12,9 @@ step "format"
 cargo fmt --all -- --check
 step "lints of scripts and manifests"
 tools/lint.sh
-step "lints"
-cargo clippy --locked --package gtstore -- -D warnings
 step "lints, of the client library alone"
 cargo clippy --locked --package gtstore --lib --no-default-features --features client -- -D warnings
 step "lints, with tests, benches, planted bugs and the fuzzing harnesses"
 # `--all-targets` leaves out the tests that `cargo test` does not run.
 cargo clippy --workspace --all-targets --test staleness --locked -- -D warnings
-step "documentation, of the client library"
-RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --locked --package gtstore --lib --no-default-features --features client
 step "all is well"

@@ -6,7 +6,7 @@ blank lines. Sources are read as text, so a method call on a type that a file ne
 
 --put needs valgrind and an unoptimised build of bench/node.rs with line tables, made in that checkout:
 
-    cargo build --bench node
+    CARGO_PROFILE_DEV_DEBUG=line-tables-only cargo build --bench node
     tools/shape.py --put target/debug/deps/node-HASH
 
 That bench runs a client, a coordinator and two replicas, and all four are counted. It has no sockets and no disk,

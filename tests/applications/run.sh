@@ -4,13 +4,14 @@
 #   tests/applications/run.sh [--redis-url redis://HOST:PORT | --nodes 3] [NAME...]
 #
 # NAME is that of a program NAME_app.* in this directory; without one, all run. tests/applications/install.sh provides
-# the applications, and one that is not installed is left out. GTSTORE_BIN names the servers, by default target/debug.
+# the applications, and one that is not installed is left out. GTSTORE_BIN names the servers, by default those of
+# `cargo build --release`.
 # Workers and subscribers are connected to another node than their clients.
 #
 # --redis-url uses a server that is running, such as a real Redis, AND DELETES ALL ITS KEYS.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-export GTSTORE_BIN=${GTSTORE_BIN:-${CARGO_TARGET_DIR:-target}/debug}
+export GTSTORE_BIN=${GTSTORE_BIN:-${CARGO_TARGET_DIR:-target}/release}
 # shellcheck source=bench/common.sh
 . bench/common.sh
 

@@ -297,7 +297,7 @@ fn column(rows: &Value, field: &str) -> Vec<Value> {
     rows.as_array().unwrap().iter().map(|row| row[field].clone()).collect()
 }
 
-#[test]
+#[test(timed)]
 fn the_command_line_and_http_agree_on_three_managers_and_a_dead_node() {
     let mut group = Group::of_three(Cluster::mixed(2, 1));
     let login = format!("Authorization: Bearer {}\r\n", printed(group.run(0, &["token", "create", "admin"])));
@@ -316,10 +316,9 @@ fn the_command_line_and_http_agree_on_three_managers_and_a_dead_node() {
     let get = |at: usize, path: &str| Http::to(&ports[at]).ask("GET", path, &login, b"").json();
 
     for at in 0..ports.len() {
-        // On a slow machine the connection would otherwise be closed as idle.
+        // The connection would otherwise be closed as idle.
         anonymous.get("/v1/kv/k");
-        // The ports show the same state once each has the token, and all agree on the acting manager. A live
-        // server that takes over a second to reply is reported like the dead one, so such answers are passed over.
+        // The ports show the same state once each has the token, and all agree on the acting manager.
         let upgrade = wait_until("equal states of the upgrade, which wait for the dead node", || {
             let seen = get(at, "/v1/cluster/upgrade");
             let names_dead = seen["advice"].as_str()?.contains(&format!("{dead} does not answer"));
@@ -328,13 +327,8 @@ fn the_command_line_and_http_agree_on_three_managers_and_a_dead_node() {
         let addrs = column(&upgrade["servers"], "addr");
         assert!(addrs.len() == 5 && (0..3).all(|at| addrs.contains(&group.addr(at).into())), "{upgrade}");
 
-        let has_one_silent = |report: &Value| report["silent"].as_array().is_some_and(|it| it.len() == 1);
-        let (listed, code) = wait_until("the command's clients of all live servers", || {
-            Some(command(at % 3, &["clients"])).filter(|(listed, _)| has_one_silent(listed))
-        });
-        let served = wait_until("the port's clients of all live servers", || {
-            Some(get(at, "/v1/activity/clients")).filter(has_one_silent)
-        });
+        let ((listed, code), served) = (command(at % 3, &["clients"]), get(at, "/v1/activity/clients"));
+        assert_eq!(listed["silent"].as_array().unwrap().len(), 1, "{listed}");
         assert_eq!((&listed["silent"], code), (&served["silent"], Some(4)));
         for report in [listed, served] {
             let is_anonymous = |row: &Value| row["protocol"] == "http" && row["user"] == "(anonymous)";

@@ -570,18 +570,6 @@ tests:
         exp_samples: [{labels: '{alertname="GTStoreBackupOld",gtstore_cluster="a"}', value: 1}]
       - {eval_time: 10m, expr: *firing, exp_samples: []}
 
-  - name: a cluster gets its first backup on its second day
-    interval: 2m
-    input_series:
-      - {series: 'gtstore_cluster_info{job="kv",instance="a1",gtstore_cluster="a",gtstore_node="1"}', values: '1x920'}
-      - {series: 'gtstore_backup_age_seconds{job="kv",instance="a1"}', values: '_x910 5+120x9'}
-    promql_expr_test:
-      - {eval_time: 29h, expr: *firing, exp_samples: []}
-      - eval_time: 30h
-        expr: *firing
-        exp_samples: [{labels: '{alertname="GTStoreNoBackup",gtstore_cluster="a"}', value: 1}]
-      - {eval_time: 30h30m, expr: *firing, exp_samples: []}
-
   - name: a mirror falls behind, while a second one waits
     interval: 1m
     input_series:

@@ -1,5 +1,5 @@
 # Prometheus rules for GTStore: see docs/monitoring.md. They work with any job name and any number of clusters, and with
-# scrape intervals of up to two minutes. `promtool test rules alerts.test.yml` shows each alert firing and calming.
+# scrape intervals of up to two minutes. `promtool test rules *.test.yml` shows each alert firing and calming.
 #
 # - The join with gtstore_cluster_info adds the cluster's label, and leaves out processes that are down.
 # - Alerts with `for` use irate, which sees only the latest scrape interval. With rate, a short trouble would stay in

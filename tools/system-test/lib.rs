@@ -1,32 +1,34 @@
 //! The attribute `#[test]` of `tests/system`. It replaces Rust's own there, so that no test can miss the gate.
 //!
-//! | Attribute | The test |
-//! |---|---|
-//! | `#[test]` | mostly waits, and runs beside others |
-//! | `#[test(busy)]` | keeps a core busy, with a browser or with one client that never rests |
-//! | `#[test(alone)]` | makes load with many clients, or bounds wall time, and so takes the whole machine |
-//! | `#[test(story)]`, `#[test(story, alone)]` | is also run by a plain `cargo test`, which ignores all others |
+//! It takes the test's kind, which `tests/system/common/gate.rs` explains: none, `busy`, `timed` or `alone`. Before
+//! that may stand `story`, as in `#[test(story, timed)]`. A plain `cargo test` runs the stories, and ignores all others.
 //!
-//! `tests/system/common/gate.rs` admits the tests. A test that runs alone waits until all others have ended, which
-//! leaves cores idle. Its name therefore gets the suffix `__alone`, by which `.ci/run` runs all such tests in one row.
+//! The kind is appended to the test's name, as in `a_node_is_down_soon__timed`. Tests of different kinds wait for each
+//! other, which leaves cores idle, so `.ci/run` selects one kind at a time by that suffix.
 
 use proc_macro::{Delimiter, Group, Ident, TokenStream, TokenTree};
 
 /// Makes a function a system test.
 #[proc_macro_attribute]
 pub fn test(options: TokenStream, function: TokenStream) -> TokenStream {
-    let (ignore, share) = match options.to_string().replace(' ', "").as_str() {
-        "" => (IGNORE, "Light"),
-        "busy" => (IGNORE, "Busy"),
-        "alone" => (IGNORE, "Alone"),
-        "story" => ("", "Light"),
-        "story,busy" => ("", "Busy"),
-        "story,alone" => ("", "Alone"),
-        _ => return code(r#"compile_error!("a system test takes `story`, and then `busy` or `alone`");"#),
+    let options = options.to_string();
+    let options = Vec::from_iter(options.split_terminator(',').map(str::trim));
+    let (ignore, options) =
+        options.strip_prefix(&["story"]).map_or((IGNORE, &options[..]), |rest| ("", rest));
+    let kind = match options {
+        [] => "Light",
+        ["busy"] => "Busy",
+        ["timed"] => "Timed",
+        ["alone"] => "Alone",
+        _ => {
+            return code(
+                r#"compile_error!("a system test takes `story`, and then `busy`, `timed` or `alone`");"#,
+            );
+        }
     };
     let mut signature = Vec::from_iter(function);
-    if share == "Alone" {
-        mark_name(&mut signature);
+    if let [suffix] = options {
+        append_to_name(&mut signature, suffix);
     }
     let Some(TokenTree::Group(body)) = signature.pop() else {
         return code(r#"compile_error!("a system test is a function");"#);
@@ -34,7 +36,7 @@ pub fn test(options: TokenStream, function: TokenStream) -> TokenStream {
 
     // The pass is declared first, so it is dropped after all processes of the test have ended.
     let mut gated =
-        code(&format!("let _pass = crate::common::gate::enter(crate::common::gate::Share::{share});"));
+        code(&format!("let _pass = crate::common::gate::enter(crate::common::gate::Kind::{kind});"));
     gated.extend([TokenTree::Group(body)]);
     let mut test = code(&format!("#[::core::prelude::v1::test] {ignore}"));
     test.extend(signature);
@@ -42,16 +44,15 @@ pub fn test(options: TokenStream, function: TokenStream) -> TokenStream {
     test
 }
 
-/// Appends `__alone` to the function's name.
-fn mark_name(signature: &mut Vec<TokenTree>) {
+fn append_to_name(signature: &mut Vec<TokenTree>, suffix: &str) {
     let keyword = signature.iter().position(|token| token.to_string() == "fn");
     if let Some(name) = keyword.and_then(|at| signature.get_mut(at + 1)) {
-        *name = Ident::new(&format!("{name}__alone"), name.span()).into();
+        *name = Ident::new(&format!("{name}__{suffix}"), name.span()).into();
         signature.splice(..0, code("#[allow(non_snake_case)]"));
     }
 }
 
-const IGNORE: &str = r#"#[ignore = "--include-ignored runs it"]"#;
+const IGNORE: &str = r#"#[ignore = "run it with --profile ci -- --include-ignored"]"#;
 
 #[allow(clippy::expect_used, reason = "the texts are this file's own")]
 fn code(text: &str) -> TokenStream {

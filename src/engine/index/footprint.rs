@@ -82,6 +82,7 @@ fn key_of(number: u64) -> [u8; 16] {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_million_keys_take_little_more_than_they_are() {
     let mut packed = Packed::new(1 << 30);
     let value = Bytes::from(vec![7; 100]);

@@ -99,6 +99,7 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability, reuses_
 
 proptest! {
     #[test]
+    #[ignore = "slow without optimisation"]
     fn the_fast_path_leaves_the_same_log_index_and_cache_as_the_general_one(
         steps in collection::vec((0..16_u8, collection::vec(sibling(), 1..4), any::<bool>()), 1..80),
         durability in sample::select(&[Durability::Sync, Durability::Os, Durability::Memory]),

@@ -196,6 +196,7 @@ fn sweep(seed: u64, planted: Planted) -> Result<u64, String> {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn after_a_crash_at_any_step_what_was_promised_is_there_and_nothing_else() {
     let crashes: u64 = (0..20).map(|seed| sweep(seed, Planted::NONE).unwrap()).sum();
     assert!(crashes >= 2000, "{crashes}");

@@ -223,6 +223,7 @@ fn expired_memory_only_values_are_freed_once_memory_is_short_and_most_clocks_agr
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn removing_every_key_takes_little_more_memory_at_any_time_and_gives_it_back() {
     let (mut bench, keys) = (roomy(), FORGOTTEN_MAX + 1000);
     (1..=keys).for_each(|number| bench.store(number, None, Durability::Sync));

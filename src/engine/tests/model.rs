@@ -109,6 +109,7 @@ impl Model {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn every_key_keeps_its_object_while_entries_and_values_move() {
     let bench = Bench::open_with(SimDisk::default(), model_settings());
     let mut model = Model { bench, objects: BTreeMap::new(), rng: Rng::new(1), seq: 0, moving_turns: 0 };

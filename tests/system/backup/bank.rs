@@ -12,7 +12,7 @@ const ACCOUNTS: usize = 40;
 const TELLERS: usize = 4;
 const BRANCHES: [&str; 2] = ["north", "south"];
 
-#[test(alone)]
+#[test(busy)]
 fn the_total_is_right_in_each_of_twenty_backups_beside_transfers_kills_and_a_move() {
     let mut cluster = Cluster::new(4, 3);
     for branch in BRANCHES {

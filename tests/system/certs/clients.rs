@@ -9,7 +9,7 @@ use crate::http::http;
 use gtstore::client::{Credentials, Durability, Error, SharedStore, Store, StoreOptions};
 use std::time::Duration;
 
-#[test]
+#[test(timed)]
 fn stores_locks_watches_and_loads_outlive_their_first_certificate_without_an_error() {
     const VALID: Duration = Duration::from_secs(8);
     let cluster = Cluster::secure(1, 1);

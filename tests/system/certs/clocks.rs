@@ -58,7 +58,7 @@ fn a_manager_whose_clock_was_ahead_or_behind_heals_by_itself() {
     }
 }
 
-#[test(busy)]
+#[test]
 fn servers_whose_clocks_were_all_wrong_heal_by_themselves_and_a_user_by_the_named_command() {
     for days in [70, -400] {
         let Some(clock) = Preload::new("wall") else { return };

@@ -71,7 +71,7 @@ impl Load {
     }
 }
 
-#[test(alone)]
+#[test(busy)]
 fn five_nodes_under_load_are_closed_and_renew_their_certificates_without_losing_a_request() {
     let (mut cluster, load) = (Cluster::new(NODES, 3), Load::default());
     cluster.create_strong("counters", Durability::Sync);

@@ -74,7 +74,7 @@ fn usual_keys_and_untidy_files_are_read() {
     }
 }
 
-#[test(busy)]
+#[test]
 fn what_cannot_be_used_is_refused_in_plain_words_by_servers_and_clients() {
     let Some(_) = installed("openssl") else { return };
     let convert =

@@ -262,7 +262,7 @@ fn the_status_says_how_each_process_does() {
     assert!(status()["nodes"][1]["process"].is_object());
 }
 
-#[test(alone)]
+#[test(timed)]
 fn with_two_of_three_standing_still_every_read_says_in_time_that_one_answered() {
     let dev = Dev::start(3, 3, None);
     dev.ok(&["put", "k", "v"]);

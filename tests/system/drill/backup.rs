@@ -57,7 +57,7 @@ impl Job {
     }
 }
 
-#[test(busy)]
+#[test]
 fn a_destroyed_cluster_comes_back_from_the_nightly_backup() {
     let (mut lost, job) = (secure_cluster(), Job { home: tempfile::tempdir().unwrap() });
     let token = add_shop_user(&lost);

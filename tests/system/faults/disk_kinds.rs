@@ -103,7 +103,7 @@ fn at_a_hidden_quota_puts_are_refused_and_restarts_reads_and_deletes_go_on() {
     delete_until_puts_return(&mut cluster, count);
 }
 
-#[test(busy)]
+#[test]
 fn on_a_copy_on_write_disk_that_another_file_fills_a_node_stops_starts_reads_and_deletes() {
     let (Some(disk), Some(cow)) = (SmallDisk::tmpfs(24 * MIB), Preload::new("cow")) else { return };
     let mut cluster = cluster_in(&disk.node_dir(), &[]);

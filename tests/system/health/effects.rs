@@ -81,7 +81,7 @@ fn a_node_that_only_the_manager_does_not_hear_is_not_down() {
     });
 }
 
-#[test(busy)]
+#[test]
 fn a_stalled_disk_is_named_and_fails_puts_once_another_node_is_down() {
     let Some(disk) = Preload::new("disk") else { return };
     let mut cluster = Cluster::new(3, 3);

@@ -133,7 +133,7 @@ fn owners(cluster: &Cluster) -> Vec<u64> {
     owners.as_array().unwrap().iter().map(|owner| owner["id"].as_u64().unwrap()).collect()
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_move_on_the_minority_side_waits_and_a_write_of_that_side_survives() {
     let mut cluster = Cluster::with_node_args(5, 3, &["--allow-fault-injection", "--reap-after", "1"]);
     let ids: Vec<u64> = (0..5).map(|at| id_of(&cluster, at).into()).collect();

@@ -185,7 +185,7 @@ fn a_transaction_that_was_just_prepared_is_told_and_all_is_well() {
     }
 }
 
-#[test(busy)]
+#[test]
 fn keys_that_wait_for_an_absent_member_are_told_and_none_comes_back_with_it() {
     let mut cluster = Cluster::with_node_args(3, 3, &["--reap-after", "1"]);
     let away = id_of(&cluster, 2);

@@ -91,7 +91,7 @@ fn every_process_tells_everything() {
     }
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_cluster_without_nodes_is_told_as_empty() {
     let dir = tempfile::tempdir().unwrap();
     let mut manager = Server::manager(dir.path(), &["--rep", "3"]);

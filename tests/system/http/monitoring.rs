@@ -14,6 +14,7 @@ use tempfile::TempDir;
 
 const ALERTS: &str = "tools/monitoring/alerts.yml";
 const ALERT_TESTS: &str = "tools/monitoring/alerts.test.yml";
+const ALERT_TESTS_OF_DAYS: &str = "tools/monitoring/alerts-days.test.yml";
 const PAGE: &str = "docs/monitoring.md";
 const DASHBOARD: &str = "tools/monitoring/grafana.json";
 
@@ -54,7 +55,7 @@ fn alerts_and_dashboard_speak_of_figures_that_there_are() {
     let addr = mirror.logged.after("metrics at http://").replace("/metrics", "");
     let with_mirror = told.clone() + &Http::to(&addr).get("/metrics").text();
     let there = named(&with_mirror);
-    for path in [ALERTS, ALERT_TESTS, DASHBOARD, PAGE] {
+    for path in [ALERTS, ALERT_TESTS, ALERT_TESTS_OF_DAYS, DASHBOARD, PAGE] {
         let text = std::fs::read_to_string(path).unwrap();
         let (asked, none) = (named(&text), BTreeSet::new());
         assert!(!asked.is_empty(), "{path}");
@@ -181,12 +182,14 @@ fn prometheus_finds_two_clusters_and_has_data_for_every_panel() {
 
 #[test(busy)]
 fn each_alert_fires_and_calms_and_the_docs_name_no_other() {
-    let [rules, tests, docs] = [ALERTS, ALERT_TESTS, PAGE].map(|path| std::fs::read_to_string(path).unwrap());
+    let [rules, tests, tests_of_days, docs] =
+        [ALERTS, ALERT_TESTS, ALERT_TESTS_OF_DAYS, PAGE].map(|path| std::fs::read_to_string(path).unwrap());
+    let tests = tests + &tests_of_days;
     for alert in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
         assert!(tests.contains(&format!("alertname=\"{alert}\"")), "{ALERT_TESTS} lacks {alert}");
     }
     for alert in docs.split('`').filter(|span| span.starts_with("GTStore")) {
         assert!(rules.contains(&format!("- alert: {alert}\n")), "{ALERTS} lacks {alert}");
     }
-    check(&["test", "rules", ALERT_TESTS], "");
+    check(&["test", "rules", ALERT_TESTS, ALERT_TESTS_OF_DAYS], "");
 }

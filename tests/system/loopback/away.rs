@@ -35,13 +35,11 @@ pub(crate) fn hints(server: &Server) -> Vec<HintStatus> {
     }
 }
 
-/// Waits until every running node's verdict of this one is the wanted; how long it took.
-fn wait_verdict(cluster: &Cluster, node: NodeId, wanted: Health, running: &[usize]) -> Duration {
-    let start = stopwatch();
+/// Waits until every running node's verdict of this one is the wanted.
+fn wait_verdict(cluster: &Cluster, node: NodeId, wanted: Health, running: &[usize]) {
     wait_until(&format!("node {node} to be {wanted} to all others"), || {
         running.iter().all(|&at| verdict(&cluster.nodes[at], node) == Some(wanted)).then_some(())
     });
-    start.elapsed()
 }
 
 type Held = BTreeMap<(SectorId, Key), Vec<Dot>>;
@@ -167,24 +165,30 @@ fn two_of_five_that_were_away_are_given_all_they_missed() {
     }
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_node_that_stands_still_is_down_within_three_seconds_and_up_within_two() {
     let mut cluster = Cluster::new(4, 3);
     let still = id_of(&cluster.nodes[1]);
     cluster.nodes[1].process().signal("STOP");
-    let took = wait_verdict(&cluster, still, Health::Down, &[0, 2, 3]);
+    let start = stopwatch();
+    wait_verdict(&cluster, still, Health::Down, &[0, 2, 3]);
+    let took = start.elapsed();
     assert!(took < Duration::from_secs(3), "it was down after {took:?}");
     cluster.nodes[1].process().signal("CONT");
-    let took = wait_verdict(&cluster, still, Health::Up, &[0, 2, 3]);
+    let start = stopwatch();
+    wait_verdict(&cluster, still, Health::Up, &[0, 2, 3]);
+    let took = start.elapsed();
     assert!(took < Duration::from_secs(2), "it was up again after {took:?}");
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_node_that_was_killed_is_down_within_two_seconds() {
     let mut cluster = Cluster::new(4, 3);
     let killed = id_of(&cluster.nodes[1]);
     cluster.nodes[1].kill();
-    let took = wait_verdict(&cluster, killed, Health::Down, &[0, 2, 3]);
+    let start = stopwatch();
+    wait_verdict(&cluster, killed, Health::Down, &[0, 2, 3]);
+    let took = start.elapsed();
     assert!(took < Duration::from_secs(2), "it was down after {took:?}");
 }
 

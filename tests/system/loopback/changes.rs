@@ -258,7 +258,7 @@ fn check(cluster: &Cluster, ledgers: &mut [Ledger; 4]) -> u64 {
     checked + strict.iter_mut().chain(sloppy).map(Ledger::check).sum::<u64>()
 }
 
-#[test(alone)]
+#[test(busy)]
 fn random_changes_with_kills_amid_them_lose_nothing_and_bring_nothing_back() {
     let changes = from_env("GTSTORE_CHANGES").unwrap_or(CHANGES);
     let seed = from_env("GTSTORE_CHANGES_SEED").unwrap_or_else(|| random::id().unwrap() as u64);

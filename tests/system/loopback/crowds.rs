@@ -28,7 +28,7 @@ fn a_burst_of_connections_waits_for_a_node_that_stands_still_and_none_is_dropped
     }
 }
 
-#[test(alone)]
+#[test(timed)]
 fn others_are_served_while_large_values_wait_for_their_readers_and_these_get_them_whole() {
     let mut cluster = Cluster::new(1, 1);
     let addr = cluster.nodes[0].process().said.after("HTTP at http://");

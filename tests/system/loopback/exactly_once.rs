@@ -123,17 +123,17 @@ fn check(told: &[Told], proxy: &Proxy, store: &mut Store) {
     }
 }
 
-#[test]
+#[test(busy)]
 fn commands_are_applied_once_although_connections_are_cut() {
     is_exact(|_, _| {});
 }
 
-#[test(alone)]
+#[test(busy)]
 fn commands_are_applied_once_while_each_node_is_killed_and_replaced() {
     is_exact(kill_and_replace);
 }
 
-#[test(alone)]
+#[test(busy)]
 fn commands_are_applied_once_while_each_node_leaves_for_a_new_one() {
     is_exact(leave_for_new);
 }

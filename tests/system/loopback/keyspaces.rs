@@ -21,7 +21,7 @@ fn direct(cluster: &Cluster, keyspace: &str) -> Store {
     Store::open(StoreOptions { routing: Routing::Direct, ..options }).unwrap()
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_keyspace_made_again_is_empty_and_the_disk_is_given_back_also_by_a_node_that_was_away() {
     let mut cluster = Cluster::new(3, 3);
     let settings = KeyspaceSettings { r: 1, w: 3, ..KeyspaceSettings::majority(3) };

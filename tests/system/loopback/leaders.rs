@@ -50,7 +50,7 @@ fn with_slow_disks() -> Option<(Cluster, Preload)> {
     Some((cluster, disk))
 }
 
-#[test]
+#[test(timed)]
 fn a_hot_key_takes_every_write_while_syncs_take_a_quarter_of_a_second() {
     let Some((cluster, disk)) = with_slow_disks() else { return };
     let mut store = cluster.store_in(KEYSPACE, 0);
@@ -76,7 +76,7 @@ fn put_steadily(mut store: Store, stop: &Stop) -> Vec<(Instant, Option<String>)>
     calls
 }
 
-#[test(alone)]
+#[test(timed)]
 fn no_put_fails_from_two_seconds_after_a_stall_of_all_disks() {
     let Some((cluster, disk)) = with_slow_disks() else { return };
     let stop = Stop::default();
@@ -186,17 +186,17 @@ fn no_call_fails_when_the_leader_is(loss: Loss) {
     }
 }
 
-#[test(alone)]
+#[test(timed)]
 fn no_call_fails_when_its_leader_is_killed() {
     no_call_fails_when_the_leader_is(Loss::Killed);
 }
 
-#[test(alone)]
+#[test(timed)]
 fn no_call_fails_when_its_leader_is_paused() {
     no_call_fails_when_the_leader_is(Loss::Paused);
 }
 
-#[test(alone)]
+#[test(timed)]
 fn no_call_fails_when_its_leader_is_cut_off() {
     no_call_fails_when_the_leader_is(Loss::CutOff);
 }

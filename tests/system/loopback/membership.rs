@@ -149,7 +149,7 @@ impl Load {
     }
 }
 
-#[test(alone)]
+#[test(busy)]
 fn all_nodes_are_replaced_one_after_the_other_and_nothing_is_lost() {
     let mut cluster = Cluster::new(3, 3);
     let load = Load::start(cluster.store());
@@ -174,7 +174,7 @@ fn all_nodes_are_replaced_one_after_the_other_and_nothing_is_lost() {
     assert!(first.iter().all(|node| table.members[node].state == MemberState::Left));
 }
 
-#[test(story, busy)]
+#[test(story)]
 fn a_dead_node_is_replaced_and_told_so_when_it_comes_back() {
     let mut cluster = Cluster::new(4, 3);
     let load = Load::start(cluster.store());
@@ -346,12 +346,12 @@ fn one_is_evicted_amid_moves(is_receiver: bool) {
     assert_eq!((loads.len(), loads.get(&dead)), (4, None), "{loads:?}");
 }
 
-#[test(alone)]
+#[test(busy)]
 fn a_node_that_dies_while_it_is_given_sectors_is_evicted() {
     one_is_evicted_amid_moves(true);
 }
 
-#[test(alone)]
+#[test(busy)]
 fn a_node_that_dies_while_it_hands_sectors_over_is_evicted() {
     one_is_evicted_amid_moves(false);
 }

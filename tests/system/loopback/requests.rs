@@ -28,7 +28,7 @@ fn found(reply: DataReply) -> (Vec<Version>, Context) {
     }
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_request_may_choose_its_own_quorum_between_1_and_n() {
     let mut cluster = Cluster::new(3, 3);
     let mut client = Client::of(&cluster.nodes[0].addr());

@@ -46,7 +46,7 @@ fn await_copies(cluster: &Cluster, n: u8) {
 }
 
 /// `GTSTORE_RESIZE_ROUNDS` repeats the course.
-#[test(alone)]
+#[test(busy)]
 fn one_three_five_three_and_one_copies_under_kills_are_linearizable_and_lose_nothing() {
     let mut cluster = Cluster::new(5, 1);
     cluster.create_strong(Recorder::KEYSPACE, Durability::Sync);

@@ -53,7 +53,7 @@ fn sigterm_finishes_what_is_in_hand_and_what_was_acknowledged_is_there_later() {
     }
 }
 
-#[test(alone)]
+#[test(timed)]
 fn an_idle_cluster_ends_at_once_when_told_to() {
     let mut cluster = Cluster::new(3, 3);
     cluster.store().put("key", "value").unwrap();
@@ -128,7 +128,7 @@ fn rounds(store: &mut Store, name: &str, count: usize) {
     }
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_stopped_node_stops_nobody_else_and_is_one_of_them_again_when_it_goes_on() {
     let mut cluster = Cluster::new(3, 3);
     let mut store = cluster.store();
@@ -168,7 +168,7 @@ fn says_one_of_three(error: &Error) {
     assert_eq!((error.answered, error.needed, error.slots), (1, 2, 3), "{error}");
 }
 
-#[test(alone)]
+#[test(timed)]
 fn with_two_of_three_stopped_a_read_says_that_one_answered_and_says_it_in_time() {
     let mut cluster = Cluster::new(3, 3);
     let mut store = cluster.store();
@@ -211,7 +211,7 @@ fn a_read_by_way_of_a_node_that_is_no_owner_says_so_too() {
     says_one_of_three(&store.call(Call::Get { item }).unwrap_err());
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_manager_that_hangs_is_told_by_name_and_passed_by_if_a_node_is_named_too() {
     let mut cluster = Cluster::new(1, 1);
     cluster.store().put("key", "value").unwrap();
@@ -227,7 +227,7 @@ fn a_manager_that_hangs_is_told_by_name_and_passed_by_if_a_node_is_named_too() {
     assert!(start.elapsed() < Duration::from_millis(900), "it took {:?}", start.elapsed());
 }
 
-#[test(alone)]
+#[test(timed)]
 fn with_every_server_gone_a_call_ends_long_before_its_time() {
     let mut cluster = Cluster::new(3, 3);
     let mut store = cluster.store();

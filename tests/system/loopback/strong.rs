@@ -116,12 +116,12 @@ fn lifetimes_hold(seconds_off: i32) {
     );
 }
 
-#[test(alone)]
+#[test(timed)]
 fn lifetimes_hold_with_one_node_dead_and_one_clock_an_hour_ahead() {
     lifetimes_hold(3600);
 }
 
-#[test(alone)]
+#[test(timed)]
 fn lifetimes_hold_with_one_node_dead_and_one_clock_an_hour_behind() {
     lifetimes_hold(-3600);
 }

@@ -206,7 +206,7 @@ fn the_sessions_of_the_readme_and_the_tour_run() {
     replay("docs/tour.md");
 }
 
-#[test(alone)]
+#[test(busy)]
 fn the_readme_starts_the_programs_by_hand() {
     let (dir, programs) = (tempfile::tempdir().unwrap(), Path::new(STORAGE).parent().unwrap().display());
     // The usual ports are used only in a network of its own.

@@ -5,7 +5,7 @@ use crate::common::gate::stopwatch;
 use crate::common::wait_until;
 use std::time::Duration;
 
-#[test(alone)]
+#[test(timed)]
 fn writes_go_on_soon_after_a_firewall_has_forgotten_all_connections() {
     let Some(cluster) = Cluster::new(3) else { return };
     (0..=3).for_each(|host| cluster.network.forget_connections(host));

@@ -61,7 +61,7 @@ fn an_entry_wakes_all_readers_of_its_stream_and_goes_to_one_consumer_of_a_group(
     assert!(next(&mut consumer).starts_with("-NOGROUP"));
 }
 
-#[test]
+#[test(alone)]
 fn many_workers_move_each_job_once_between_groups_and_get_no_error() {
     let mut cluster = Cluster::new(3, 3);
     cluster.add_node(&[]);

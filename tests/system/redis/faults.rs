@@ -11,7 +11,7 @@ const ROUNDS: usize = 60;
 /// Enough that the killed node leads some of them.
 const KEYS: usize = 8;
 
-#[test(story)]
+#[test(story, timed)]
 fn each_command_is_applied_once_while_a_leader_is_killed() {
     let mut cluster = Cluster::new(3, 3);
     let mut workers: Vec<Client> = (0..4).map(|at| Client::of(&mut cluster.nodes[at % 2])).collect();
@@ -87,7 +87,7 @@ fn elements_that_all_nodes_move_at_once_are_neither_lost_nor_doubled() {
     );
 }
 
-#[test]
+#[test(busy)]
 fn a_queue_is_consumed_while_other_nodes_write_both_its_lists_without_pause() {
     let mut cluster = Cluster::new(3, 3);
     let [mut producer, mut worker, mut consumer] =
@@ -132,7 +132,7 @@ fn a_database_is_created_once_by_its_first_use_and_needs_the_manager_only_for_th
 }
 
 /// `GTSTORE_FLUSHES` asks for another number.
-#[test(alone)]
+#[test(timed)]
 #[allow(clippy::print_stdout, reason = "the time is for those who measure")]
 fn no_value_outlives_a_flush_through_another_node() {
     let mut cluster = Cluster::of(3, 3, 1024, &[]);

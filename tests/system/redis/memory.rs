@@ -21,7 +21,7 @@ fn metric(cluster: &mut Cluster, name: &str) -> u64 {
     metrics.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap()
 }
 
-#[test(busy)]
+#[test]
 fn a_full_node_refuses_puts_closes_stuck_readers_is_drained_and_takes_puts_again() {
     let mut cluster = Cluster::with_node_args(1, 1, &["--memory-bytes", "64MiB"]);
     let mut client = Client::of(&mut cluster.nodes[0]);

@@ -70,7 +70,7 @@ fn databases_take_turns_among_the_nodes_and_stay_together_through_a_flush_and_a_
     }
 }
 
-#[test(alone)]
+#[test(busy)]
 fn a_database_is_spread_and_gathered_under_load_and_outlives_the_death_of_an_owner() {
     let mut cluster = Cluster::new(5, 3);
     let mut client = Client::of(&mut cluster.nodes[0]);

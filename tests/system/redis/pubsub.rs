@@ -62,7 +62,7 @@ fn subscribers_at_every_node_get_messages_in_order_and_are_counted() {
     assert_eq!(publisher.ask("PUBLISH news 1"), "1");
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_frozen_or_killed_node_holds_no_publisher_up_and_costs_others_no_message() {
     let mut cluster = Cluster::new(3, 3);
     let (mut subscribers, mut publisher) = subscribed(&mut cluster);

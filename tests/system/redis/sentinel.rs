@@ -66,7 +66,7 @@ fn all_hear(listeners: &mut [Client], old: &str, new: &str) {
     }
 }
 
-#[test(story, alone)]
+#[test(story, timed)]
 fn a_death_gives_one_switch_to_a_master_that_has_the_data() {
     let (mut cluster, master, others) = serving();
     let (mut listeners, old) = (listeners(&mut cluster, &others), addr_of(&mut cluster.nodes[master]));
@@ -82,7 +82,7 @@ fn a_death_gives_one_switch_to_a_master_that_has_the_data() {
     all_hear(&mut listeners, &new, &back);
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_master_that_was_paused_does_not_run_what_its_clients_have_given_up() {
     let (mut cluster, master, others) = serving();
     let (mut listeners, old) = (listeners(&mut cluster, &others), addr_of(&mut cluster.nodes[master]));
@@ -113,7 +113,7 @@ fn a_master_that_was_paused_does_not_run_what_its_clients_have_given_up() {
     assert_eq!([client.ask("GET kept"), client.ask("LLEN jobs")], ["\"newer\"", "1"]);
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_master_that_is_cut_off_names_nobody_and_closes_its_clients() {
     let (mut cluster, master, others) = serving();
     let (mut listeners, old) = (listeners(&mut cluster, &others), addr_of(&mut cluster.nodes[master]));

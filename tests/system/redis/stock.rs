@@ -104,7 +104,7 @@ fn libraries_go_on_while_a_node_is_killed_and_another_joins() {
     round("grown", &mut || {});
 }
 
-#[test(busy)]
+#[test]
 fn a_cluster_client_learns_of_a_node_that_joins_and_a_plain_one_notices_nothing() {
     let Some((_, mut command)) = scripts().next().filter(|(ending, _)| *ending == "py") else { return };
     let mut cluster = Cluster::new(3, 3);

@@ -43,7 +43,7 @@ fn cache(client: &mut Client, read: &str) -> String {
     })
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_write_by_any_port_at_another_node_invalidates_a_key() {
     let (mut cluster, mut writer) = start(3, &[]);
     let mut reader = track(Client::of(&mut cluster.nodes[1]), "ON");
@@ -61,7 +61,7 @@ fn a_write_by_any_port_at_another_node_invalidates_a_key() {
     expect("http", &mut || assert!(web.ask("PUT", "/v1/kv/http?keyspace=redis-0", "", b"1").status < 300));
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_key_or_field_that_nobody_reads_is_invalidated_when_it_expires() {
     let (mut cluster, mut writer) = start(1, &[]);
     let mut reader = track(Client::of(&mut cluster.nodes[0]), "ON");
@@ -118,7 +118,7 @@ fn a_client_hears_of_its_own_write_or_flush_before_the_reply() {
     }
 }
 
-#[test(alone)]
+#[test(timed)]
 fn tracking_outlives_one_node_and_ends_with_the_second() {
     let (mut cluster, _) = start(3, &[]);
     let mut reader = track(Client::of(&mut cluster.nodes[2]), "ON BCAST PREFIX k");
@@ -136,7 +136,7 @@ fn tracking_outlives_one_node_and_ends_with_the_second() {
     assert_eq!(again.ask("CLIENT GETREDIR"), "-1");
 }
 
-#[test(alone)]
+#[test(timed)]
 fn the_oldest_keys_are_invalidated_when_the_tracked_ones_pass_their_part_of_the_budget() {
     let (mut cluster, mut writer) = start(1, &["--memory-bytes", "128MiB"]);
     let mut tracked = || {

@@ -51,7 +51,7 @@ fn looking_at_the_keys_of_requests_is_audited() {
     wait_until("the audit", || audit().contains("activity").then_some(()));
 }
 
-#[test(alone)]
+#[test(timed)]
 fn health_names_the_key_of_a_refused_command_only_to_those_who_may_read_everything() {
     let mut closed = Closed::new();
     let (ann, olga) = (closed.user("ann", &["read *", "write *"]), closed.user("olga", &["role cluster"]));

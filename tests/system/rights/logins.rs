@@ -96,7 +96,7 @@ fn each_request_on_a_proxys_connection_has_only_its_own_login() {
     }
 }
 
-#[test(alone)]
+#[test(timed)]
 fn the_sessions_of_a_dropped_user_end_within_a_second_even_if_they_only_listen() {
     let mut closed = Closed::new();
     let (ann, bob) = (closed.user("ann", &["read *", "write *"]), closed.user("bob", &["read *"]));
@@ -188,7 +188,7 @@ fn without_tls_only_the_health_checks_answer_and_with_it_a_certificate_is_a_logi
     assert_eq!([set("ann:1"), set("bob:1")], ["OK", "NOPERM ann lacks a right: write redis-0/bob:1"]);
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_connection_that_has_logged_out_has_a_strangers_time_again() {
     let mut closed = Closed::new();
     let token = closed.user("ann", &["read *"]);

@@ -145,7 +145,7 @@ fn all_but(needs: &[String], missing: &str) -> Vec<String> {
     needs.iter().cloned().chain(roles).chain(near).filter(|right| right != missing).collect()
 }
 
-#[test(busy)]
+#[test]
 fn every_request_is_answered_with_the_rights_that_the_page_names_and_never_without() {
     let (mut bench, probes) = (Bench { closed: Closed::new(), users: BTreeMap::new() }, probes::all());
     let mut rows = Vec::new();

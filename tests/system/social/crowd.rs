@@ -186,7 +186,7 @@ fn check_end(mut stored: BTreeMap<String, String>, people: &[Person<'_>]) {
     assert_eq!(stored, BTreeMap::new(), "keys of deleted posts or users are left");
 }
 
-#[test(alone)]
+#[test(busy)]
 fn names_stay_unique_and_posts_whole_while_nodes_die_and_join() {
     let length = Duration::from_secs(from_env("GTSTORE_SOCIAL_SECONDS").unwrap_or(3));
     let mut cluster = Cluster::new(4, 3);

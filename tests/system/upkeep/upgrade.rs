@@ -111,7 +111,7 @@ fn every_manager_is_found_through_any_server() {
     assert!(alone.contains("Wait: no manager answers"), "{alone}");
 }
 
-#[test]
+#[test(alone)]
 fn the_load_generator_has_no_error_while_a_node_restarts() {
     let mut cluster = Cluster::new(3, 3);
     let mut loads = ["forwarder", "direct"].map(|routing| {

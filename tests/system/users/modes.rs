@@ -20,7 +20,7 @@ fn an_open_cluster_has_no_users_and_says_so() {
     assert!(!printed(run(&["health"])).contains("open"), "loopback is no exposure");
 }
 
-#[test(alone)]
+#[test(timed)]
 fn a_closed_cluster_is_opened_and_closed_again_only_by_an_administrator() {
     let cluster = Cluster::secure(1, 1);
     let (manager, token) = (cluster.manager.addr(), add_with_token(&cluster, "ann"));
@@ -36,7 +36,7 @@ fn a_closed_cluster_is_opened_and_closed_again_only_by_an_administrator() {
 
     let closed = cluster.run(&["security", "close", "--allow-plain"]);
     assert!(
-        String::from_utf8_lossy(&closed.stderr).contains("node node-0 served clients without a login"),
+        String::from_utf8_lossy(&closed.stderr).contains("node-0 served clients without a login"),
         "{closed:?}"
     );
     complaint(anybody(&["get", "key"]));

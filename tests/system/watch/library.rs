@@ -66,7 +66,7 @@ fn watch_through_three_kills_and_a_join(mut cluster: Cluster) -> usize {
     view.resets - 1
 }
 
-#[test(alone)]
+#[test(timed)]
 fn one_call_without_a_wait_is_enough_to_connect() {
     let cluster = Cluster::new(1, 1);
     let store = cluster.store();
@@ -161,7 +161,7 @@ fn a_watcher_that_stands_still_costs_little_and_catches_up_with_large_values() {
     view.reach(&mut watch, &contents(&mut store));
 }
 
-#[test(alone)]
+#[test(busy)]
 fn each_of_a_crowd_of_watchers_hears_of_its_own_key() {
     let mut cluster = Cluster::new(3, 3);
     cluster.create_strong("data", Durability::Os);

@@ -4,6 +4,7 @@ use super::{fill, next, start};
 use crate::common::cluster::Cluster;
 use crate::common::process::Process;
 use crate::common::secure::text;
+use crate::common::{PATIENCE, Timer};
 use crate::http::client::Http;
 use crate::http::{addr_of, http};
 use crate::redis::client::Client;
@@ -117,8 +118,8 @@ fn a_stream_ends_with_an_error_at_a_node_that_has_left_or_is_cut_off_and_at_a_ma
         stream
     };
     let expect_error = |mut stream: Http, why: &str, may_resume: bool| {
-        let mut error = event(&mut stream, &mut String::new());
-        while may_resume && error["event"] == "deleted" {
+        let (mut error, patience) = (event(&mut stream, &mut String::new()), Timer::start(PATIENCE));
+        while may_resume && error["event"] == "deleted" && !patience.is_over() {
             error = event(&mut stream, &mut String::new());
         }
         assert!(error["code"] == "unavailable" && error["detail"].to_string().contains(why), "{error}");

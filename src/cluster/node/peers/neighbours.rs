@@ -82,6 +82,7 @@ pub(super) mod tests {
     }
 
     #[test]
+    #[ignore = "slow without optimisation"]
     fn a_rumour_reaches_a_thousand_members_in_half_of_its_hops() {
         let table = table_of(1000);
         let (mut told, mut last) = (BTreeSet::from([NodeId(1)]), vec![NodeId(1)]);

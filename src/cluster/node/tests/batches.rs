@@ -354,6 +354,7 @@ fn each_read_of_a_batch_has_its_own_deadline() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_stalled_owner_does_not_make_a_busy_coordinator_refuse_writes() {
     let mut stage = three_owners(Planted::NONE);
     for turn in 0..=UNOWED_ROWS_MAX as u128 / 256 {

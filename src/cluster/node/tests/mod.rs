@@ -11,6 +11,7 @@ mod doubts;
 mod eventual;
 mod excluded;
 mod faults;
+mod handover;
 mod hints;
 mod invariants;
 mod keyspaces;
@@ -525,6 +526,7 @@ fn below_the_reserve_a_replica_refuses_values_and_takes_tombstones_and_transfers
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_replica_whose_disk_is_far_behind_takes_no_more_until_it_has_caught_up() {
     let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us };

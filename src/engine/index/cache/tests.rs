@@ -174,6 +174,7 @@ fn what_is_not_on_disk_is_not_dropped_however_full_it_is() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn what_is_read_outlives_what_is_not() {
     let mut model = Model::new(1 << 20);
     let wanted: Vec<Handle> = (0..100).map(|_| model.insert(100, false)).collect();
@@ -189,6 +190,7 @@ fn what_is_read_outlives_what_is_not() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn values_that_were_replaced_do_not_push_out_those_that_were_not() {
     let mut model = Model::new(1 << 20);
     let still: Vec<Handle> = (0..1000).map(|_| model.insert(100, false)).collect();

@@ -85,7 +85,7 @@ fn a_lock_outlasts_its_lease_and_a_node_and_is_released_after_a_signal() {
     dev.in_strong("lock job --no-wait -- true");
 }
 
-#[test(alone)]
+#[test(timed)]
 fn without_a_majority_even_a_stubborn_command_ends_within_the_lease() {
     let dev = Dev::strong();
     let lease = 2 * SHORT;
@@ -147,7 +147,7 @@ fn holders_take_turns_with_rising_fences() {
     assert!(fences.into_inner().unwrap().is_sorted_by(|one, next| one < next));
 }
 
-#[test]
+#[test(timed)]
 fn a_lock_is_renewed_while_its_program_is_busy_until_it_is_broken() {
     let dev = Dev::strong();
     let mut store = dev.strong_store();

@@ -248,7 +248,7 @@ fn conserves_money(nodes: usize, harm: impl FnOnce(&mut Cluster, &Bank) -> Strin
     assert!(gap <= BLOCKED_MAX, "an account had no commit for {gap:?}");
 }
 
-#[test(alone)]
+#[test(busy)]
 fn money_is_conserved_while_a_coordinator_is_killed_each_second() {
     conserves_money(4, |cluster, bank| {
         let (began, kills) = (stopwatch(), size(4, 600));
@@ -262,7 +262,7 @@ fn money_is_conserved_while_a_coordinator_is_killed_each_second() {
     });
 }
 
-#[test(alone)]
+#[test(busy)]
 fn money_is_conserved_while_each_node_is_killed_and_replaced() {
     conserves_money(3, |cluster, bank| {
         for at in 0..3 {
@@ -273,7 +273,7 @@ fn money_is_conserved_while_each_node_is_killed_and_replaced() {
     });
 }
 
-#[test(alone)]
+#[test(busy)]
 fn money_is_conserved_while_each_node_leaves_for_a_new_one() {
     conserves_money(3, |cluster, bank| {
         for at in 0..3 {

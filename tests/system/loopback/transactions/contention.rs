@@ -18,7 +18,7 @@ fn together<T: Send>(clients: usize, client: impl Fn(usize) -> T + Sync) -> Vec<
     })
 }
 
-#[test(alone)]
+#[test(busy)]
 fn readers_never_see_a_mix_of_what_eight_threads_put_into_32_keys() {
     const WRITERS: usize = 8;
     const READERS: usize = 8;
@@ -59,7 +59,7 @@ fn readers_never_see_a_mix_of_what_eight_threads_put_into_32_keys() {
     );
 }
 
-#[test(alone)]
+#[test(busy)]
 fn transfers_are_applied_once_and_return_their_first_results_although_connections_are_cut() {
     const CLIENTS: usize = 8;
     const ACCOUNTS: [&str; 5] = ["ann", "bob", "cat", "dan", "eve"];
@@ -109,7 +109,7 @@ fn transfers_are_applied_once_and_return_their_first_results_although_connection
     assert_eq!(store.get_all(ACCOUNTS).unwrap().into_iter().map(number).collect::<Vec<_>>(), balances);
 }
 
-#[test(alone)]
+#[test(busy)]
 fn closures_and_single_increments_of_the_same_keys_lose_nothing() {
     const CLOSURES: usize = 4;
     let (cluster, each, runs) = (cluster(3), size(10, 1000) as i64, AtomicU64::new(0));
@@ -143,7 +143,7 @@ fn closures_and_single_increments_of_the_same_keys_lose_nothing() {
     assert_eq!(held.into_iter().map(number).collect::<Vec<_>>(), [closures, closures + each]);
 }
 
-#[test(alone)]
+#[test(busy)]
 fn the_load_generator_verifies_its_transactions() {
     let cluster = cluster(3);
     let load = |args: &str| {

@@ -138,6 +138,7 @@ fn a_malformed_encoding_refuses_the_snapshot() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_large_collection_comes_in_slices_and_an_oversized_element_fails_its_key_alone() {
     let many = [&b"\x49\xc4"[..], &b"\x01x".repeat(2500)].concat();
     let cut = [(0, 1000, true), (1000, 1000, true), (2000, 500, false)];

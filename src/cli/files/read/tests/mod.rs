@@ -288,6 +288,7 @@ fn compressed_files_are_read_to_their_last_member_and_checked() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_json_record_may_hold_a_string_as_long_as_those_of_redis_clients() {
     let long = format!(r#"{{"key":"long","value":"{}"}}"#, "x".repeat(9 << 20));
     let (first, last) = (r#"{"key":"a","value":"1"}"#, r#"{"key":"b","value":"2"}"#);
@@ -303,6 +304,7 @@ fn a_json_record_may_hold_a_string_as_long_as_those_of_redis_clients() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn what_never_ends_is_refused_before_it_fills_the_memory() {
     use std::io::Read;
     for (start, filler, cause) in [

@@ -33,6 +33,7 @@ fn the_leader_and_one_owner_are_no_majority_of_five() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_silent_owner_is_passed_over_however_often() {
     let mut cluster = Cluster::new(5, 5, Durability::Sync, Planted::NONE);
     cluster.put(1, "a");

@@ -27,6 +27,7 @@ fn add_expiring_shard(cluster: &mut Cluster, id: KeyspaceId, keys: usize) {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_pass_does_not_remove_the_batches_of_all_unfinished_walks_at_once() {
     const SHARD_KEYS: usize = STRONG_SWEEP_KEYS * 3 / 2;
     let mut cluster = Cluster::with(3, 1, Durability::Os, Options { reap_after_ms: 0, ..options("") });

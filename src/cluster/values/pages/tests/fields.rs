@@ -155,6 +155,7 @@ fn check(shard: &mut Shard, model: &Model, rng: &mut Rng) {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_field_is_gone_for_every_command_from_its_millisecond_on() {
     for seed in 0..8 {
         let (mut rng, mut model) = (Rng::new(seed), Model::new());

@@ -54,6 +54,7 @@ fn ranking() -> Shard {
 /// A transaction's trial and its commit may run on different releases, and must agree. So the figures here must not
 /// change within a feature level.
 #[test]
+#[ignore = "slow without optimisation"]
 fn pages_and_the_count_of_work_stay_as_they_are() {
     let figures = [0, 1, 2, 3].map(|kind| {
         let (mut rng, mut digest, mut steps) = (Rng::new(kind as u64), 0, 0);
@@ -81,6 +82,7 @@ fn pages_and_the_count_of_work_stay_as_they_are() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn commands_in_one_step_leave_the_same_pages_as_one_by_one_also_if_some_are_undone() {
     for seed in 0..12 {
         let (mut rng, kind, page_bytes) = (Rng::new(seed), 1 + seed as usize % 3, 64 << (seed / 3));

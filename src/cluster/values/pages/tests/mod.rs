@@ -234,6 +234,7 @@ fn draw(choices: &str, rng: &mut Rng) -> String {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_collection_in_pages_answers_as_a_flat_one_and_keeps_only_the_pages_that_it_needs() {
     for seed in 0..32 {
         let (mut rng, kind) = (Rng::new(seed), seed as usize % 4);
@@ -300,6 +301,7 @@ fn a_scan_returns_each_name_that_stays_once_while_others_come_and_go() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_change_writes_little_however_large_its_collection_is() {
     let job = "j".repeat(200);
     let queue = |backlog| {

@@ -35,6 +35,7 @@ fn add(shard: &mut Shard, ids: std::ops::Range<u64>, value_bytes: usize) {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_stream_in_pages_answers_as_a_flat_one() {
     for page_bytes in [8, 64, 256] {
         let (mut rng, mut flat, mut paged) =

@@ -34,6 +34,7 @@ fn draw(rng: &mut Rng) -> String {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn strings_in_pages_answer_as_flat_ones_do_also_from_the_disk() {
     let (mut rng, mut flat, mut paged, mut heads) = (Rng::new(1), Shard::new(0), Shard::new(16), 0);
     for step in 0..20_000 {

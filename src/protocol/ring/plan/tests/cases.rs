@@ -52,6 +52,7 @@ fn every_position_is_balanced_in_a_new_cluster() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn large_clusters_are_planned_in_one_go() {
     for (nodes, sectors) in [(100, 1024), (30, 16384)] {
         let mut table = settled(&cluster(nodes, 3, sectors));
@@ -163,6 +164,7 @@ fn thirty_nodes_are_balanced_to_three_parts_in_a_hundred() {
 /// In a large cluster, a join, a leave, a replacement, and several changes at once each move no more copies than
 /// necessary.
 #[test]
+#[ignore = "slow without optimisation"]
 fn every_change_moves_just_what_it_must() {
     let before = settled(&cluster(100, 3, 1024));
     let changes: [(&str, &[u32], usize); 6] = [

@@ -82,6 +82,7 @@ fn a_placement_that_ignored_hosts_is_mended_by_one_plan() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn large_clusters_on_shared_hosts_are_planned_in_one_go() {
     for (sizes, sectors) in [(&[4; 25][..], 1024), (&[3; 10], 16384)] {
         let mut table = settled(&with_sectors(3, sizes, sectors));
@@ -133,6 +134,7 @@ fn explicit_moves_and_balancing_by_load_keep_copies_apart() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn joins_and_leaves_keep_copies_apart_in_random_clusters() {
     for seed in 0..60 {
         let mut dice = Dice::new(seed);

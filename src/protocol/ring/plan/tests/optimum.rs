@@ -124,6 +124,7 @@ fn any_small_table(dice: &mut Dice) -> Table {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn nothing_beats_the_plan_in_small_clusters() {
     let (mut tried, mut moved) = (0, 0);
     for seed in 0..3000 {

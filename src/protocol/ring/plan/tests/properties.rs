@@ -27,6 +27,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
+    #[ignore = "slow without optimisation"]
     fn a_new_cluster_is_balanced(shape in shape(0..12, 3..=8)) {
         let table = cluster(shape.nodes, shape.n, shape.sectors);
         let first = plan(&table);
@@ -40,6 +41,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow without optimisation"]
     fn joining_nodes_take_their_share_and_nothing_else_moves(shape in shape(0..8, 3..=8), joining in 1usize..5) {
         let mut table = settled(&cluster(shape.nodes, shape.n, shape.sectors));
         let new: Vec<_> = (0..joining).map(|_| add(&mut table, "", 100)).collect();
@@ -59,6 +61,7 @@ proptest! {
     // With only a few sectors, the one node that lacks a copy may already own every sector that the leaving node could
     // give it. The bound on moves is exact only with enough sectors.
     #[test]
+    #[ignore = "slow without optimisation"]
     fn leaving_nodes_hand_over_what_they_have(shape in shape(1..8, 6..=8), leaving in 1usize..4) {
         let mut table = settled(&cluster(shape.nodes, shape.n, shape.sectors));
         let leaving = leaving.min(shape.nodes - usize::from(shape.n));
@@ -72,6 +75,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow without optimisation"]
     fn joins_and_leaves_are_one_change(shape in shape(1..8, 6..=8), joining in 1usize..4, leaving in 1usize..4) {
         let mut table = settled(&cluster(shape.nodes, shape.n, shape.sectors));
         for id in 1..=leaving.min(shape.nodes - usize::from(shape.n)) as u32 {
@@ -97,6 +101,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow without optimisation"]
     fn a_change_in_the_middle_of_moves_is_sound(
         shape in shape(1..6, 3..=8),
         done in any::<u64>(),
@@ -124,6 +129,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow without optimisation"]
     fn owners_are_in_distinct_zones(
         n in 1u8..=4,
         zones in prop::collection::vec(1usize..5, 1..6),
@@ -153,6 +159,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow without optimisation"]
     fn a_zone_that_leaves_is_replaced_in_every_sector(n in 1u8..=3, zones in 4usize..6, each in 1usize..4) {
         let mut table = Table::new(ClusterId(1), n, 128);
         for at in 0..zones * each {
@@ -207,6 +214,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow without optimisation"]
     fn equal_zones_of_equal_members_are_balanced(n in 1u8..=3, zones in 3usize..6, each in 1usize..4) {
         let mut table = Table::new(ClusterId(1), n, 256);
         for at in 0..zones * each {
@@ -219,6 +227,7 @@ proptest! {
 
     // The weights are chosen so that no member's share exceeds one copy of every sector.
     #[test]
+    #[ignore = "slow without optimisation"]
     fn shares_follow_weights(n in 1u8..=3, weights in prop::collection::vec(50u16..120, 6..12)) {
         let mut table = Table::new(ClusterId(1), n, 256);
         for &weight in &weights {
@@ -235,6 +244,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow without optimisation"]
     fn a_change_of_weights_moves_the_difference(
         before in prop::collection::vec(50u16..200, 5..9),
         after in prop::collection::vec(50u16..200, 9),

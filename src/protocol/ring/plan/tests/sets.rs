@@ -50,6 +50,7 @@ fn other_numbers_of_copies_have_few_sets_too() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn sets_stay_few_while_nodes_join_one_by_one() {
     let mut table = settled(&cluster(3, 3, 1024));
     for nodes in 4..=50 {
@@ -73,6 +74,7 @@ fn sets_stay_few_when_several_nodes_join_at_once() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn sets_stay_few_with_zones_or_weights() {
     let uneven = [50, 87, 124, 61, 98, 135, 72, 109, 146];
     for (zones, weights) in [(3, [100; 9]), (4, [100; 9]), (0, uneven), (3, uneven)] {
@@ -89,6 +91,7 @@ fn sets_stay_few_with_zones_or_weights() {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn sets_do_not_pile_up_as_nodes_come_and_go() {
     let mut table = settled(&cluster(9, 3, 1024));
     let dice = &mut Dice::new(7);
@@ -113,6 +116,7 @@ fn a_successor_takes_over_the_sets_of_a_dead_node() {
 /// If two nodes owned exactly the same sectors, neither could take over any from the other, which would cost extra
 /// moves.
 #[test]
+#[ignore = "slow without optimisation"]
 fn few_sets_cost_no_moves_when_a_node_leaves_later() {
     let mut grown = settled(&cluster(3, 3, 256));
     for nodes in 4..=12 {

@@ -147,6 +147,7 @@ fn settle_some(table: &mut Table, dice: &mut Dice) {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn nothing_beats_the_plan_in_a_thousand_clusters() {
     let (mut tried, mut moved, mut plain, mut at_bound, mut nodes_max) = (0, 0, 0, 0, 0);
     for seed in 0.. {
