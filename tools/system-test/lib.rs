@@ -1,7 +1,7 @@
 //! The attribute `#[test]` of `tests/system`. It replaces Rust's own there, so that no test can miss the gate.
 //!
 //! It takes the test's kind, which `tests/system/common/gate.rs` explains: none, `busy`, `timed` or `alone`. Before
-//! that may stand `story`, as in `#[test(story, timed)]`. A plain `cargo test` runs the stories, and ignores all others.
+//! that may stand `story`, as in `#[test(story, timed)]`. A plain `cargo test` runs only the stories.
 //!
 //! The kind is appended to the test's name, as in `a_node_is_down_soon__timed`. Tests of different kinds wait for each
 //! other, which leaves cores idle, so `.ci/run` selects one kind at a time by that suffix.
