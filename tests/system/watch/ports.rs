@@ -4,7 +4,6 @@ use super::{fill, next, start};
 use crate::common::cluster::Cluster;
 use crate::common::process::Process;
 use crate::common::secure::text;
-use crate::common::{PATIENCE, Timer};
 use crate::http::client::Http;
 use crate::http::{addr_of, http};
 use crate::redis::client::Client;
@@ -117,9 +116,12 @@ fn a_stream_ends_with_an_error_at_a_node_that_has_left_or_is_cut_off_and_at_a_ma
         while event(&mut stream, &mut String::new())["event"] != "synced" {}
         stream
     };
-    let expect_error = |mut stream: Http, why: &str, may_resume: bool| {
-        let (mut error, patience) = (event(&mut stream, &mut String::new()), Timer::start(PATIENCE));
-        while may_resume && error["event"] == "deleted" && !patience.is_over() {
+    let expect_error = |mut stream: Http, why: &str, repeats_max: usize| {
+        let mut error = event(&mut stream, &mut String::new());
+        for _ in 0..repeats_max {
+            if error["event"] != "deleted" {
+                break;
+            }
             error = event(&mut stream, &mut String::new());
         }
         assert!(error["code"] == "unavailable" && error["detail"].to_string().contains(why), "{error}");
@@ -128,11 +130,11 @@ fn a_stream_ends_with_an_error_at_a_node_that_has_left_or_is_cut_off_and_at_a_ma
     let [alone, _, _, leaving] = &mut cluster.nodes[..] else { panic!() };
     let [alone, leaving, at_manager] = [alone, leaving, &mut cluster.manager].map(open);
     assert!(start(&cluster, &["cluster", "leave", &cluster.nodes[3].addr(), "--apply"]).wait().success());
-    expect_error(leaving, "has left the cluster", false);
+    expect_error(leaving, "has left the cluster", 0);
     cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
-    expect_error(alone, "too few of the others", false);
+    expect_error(alone, "too few of the others", 0);
     cluster.nodes[0].kill();
-    // Each node at which the manager has resumed the watch reports the key's state again. The tests of
-    // the ports' service count these reports on the virtual clock.
-    expect_error(at_manager, "resume the watch", true);
+    // Each node at which the manager has resumed the watch reports the key's state again. This bound only shows
+    // that the stream ends; `src/ports/service/tests/watches.rs` counts the reports on the virtual clock.
+    expect_error(at_manager, "resume the watch", 100);
 }
