@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The checks before a release that .ci/run leaves out because they take long: the unoptimised tests of the README and
-# the manual, more seeds, the staleness of reads, the lints of a plain build, the documentation, and a moment of each
-# benchmark with a round of the soak.
+# the manual, the tests of files on a real disk, more seeds, the staleness of reads, the lints of a plain build, the
+# documentation, and a short run of each benchmark with a round of the soak.
 #
 #   .ci/run && tools/check-release.sh
 #
@@ -14,6 +14,8 @@ cd "$(dirname "$0")/.."
 
 # As a user runs them, with their files on the disk.
 unoptimised() { env -u RUSTC_WORKSPACE_WRAPPER -u TMPDIR cargo test --locked "$@"; }
+# .ci/run keeps the servers' files in memory.
+on_disk() { env -u TMPDIR cargo test --locked --profile ci --test system -- --include-ignored "$@"; }
 # Its progress would fill the log.
 sweep() { "$GTSTORE_BIN/gtstore-sim" --seeds "$1" 2>/dev/null; }
 # It shares the directory of .ci/run's lints.
@@ -22,6 +24,8 @@ strictly() { CARGO_BUILD_TARGET_DIR=target/lints RUSTDOCFLAGS="-D warnings" env 
 .ci/left-out --reset
 step "the README's test command" unoptimised
 step "the manual's sessions, unoptimised" unoptimised --test system manual:: -- --ignored
+step "the tests of files, on the disk" \
+  on_disk backup::files copies:: erasure:: faults:: inspect:: loopback::{damage,failed_sync,restart} portable::
 step "the staleness of reads" cargo test --locked --profile ci --test staleness
 # .ci/run has run the first 60.
 step "more seeds" sweep 60..300
