@@ -24,9 +24,9 @@ use gtstore_node::io::{Input, Lane, Output};
 use gtstore_node::testing::{self, CLUSTER};
 use gtstore_node::{Node, Options};
 use gtstore_protocol::machine::Machine;
-use gtstore_protocol::ring::{Durability, Member, MemberState, Slot, Table};
+use gtstore_protocol::ring::{Durability, Slot, Table};
 use gtstore_protocol::types::{
-    ClientId, ConnId, DiskUuid, Epoch, Instant, Key, NodeId, Now, OpId, RequestId, Stamp, WallMs,
+    ClientId, ConnId, Epoch, Instant, Key, NodeId, Now, OpId, RequestId, Stamp, WallMs,
 };
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, DataRequest, DataResult, Terms, Write};
@@ -109,16 +109,7 @@ fn put(number: u64, seq: u64) -> DataRequest {
 fn table() -> Table {
     let mut table = Table::new(CLUSTER, NODES as u8, SECTORS);
     table.epoch = Epoch(1);
-    for id in 1..=NODES as u32 {
-        let member = Member {
-            addr: format!("node{id}"),
-            disk_uuid: DiskUuid(u128::from(id)),
-            zone: String::new(),
-            weight: 100,
-            state: MemberState::Normal,
-        };
-        table.members.insert(NodeId(id), member);
-    }
+    table.members = testing::members(NODES as u32);
     table.next_node = NodeId(NODES as u32 + 1);
     table.keyspaces.values_mut().for_each(|keyspace| keyspace.settings.durability = Durability::Os);
     for (at, sector) in (0..).zip(&mut table.sectors) {

@@ -9,10 +9,8 @@ use crate::{Node, Options};
 use gtstore_engine::testing::SimDisk;
 use gtstore_engine::{DiskEvent, LogWriter, ReadDone, ReadRequest};
 use gtstore_protocol::machine::Machine;
-use gtstore_protocol::ring::{
-    Durability, Keyspace, KeyspaceSettings, Level, LostCopies, Member, Slot, Table,
-};
-use gtstore_protocol::types::{ConnId, DiskUuid, Instant, KeyspaceId, NodeId, Now, RequestId, WallMs};
+use gtstore_protocol::ring::{Durability, Keyspace, KeyspaceSettings, Level, LostCopies, Slot, Table};
+use gtstore_protocol::types::{ConnId, Instant, KeyspaceId, NodeId, Now, RequestId, WallMs};
 use gtstore_protocol::wire::backup::BackupReply;
 use gtstore_protocol::wire::client::{ClientReply, DataResult, Reason, Rejection};
 use gtstore_protocol::wire::encode_table;
@@ -157,10 +155,7 @@ impl Cluster {
             next_node: NodeId(nodes + 1),
             ..table(1, settled(&ids[..slots.into()]))
         };
-        let first = table.members[&NodeId(1)].clone();
-        let member =
-            |id: u32| Member { addr: format!("node{id}"), disk_uuid: DiskUuid(id.into()), ..first.clone() };
-        table.members = ids.iter().map(|&id| (NodeId(id), member(id))).collect();
+        table.members = super::members(nodes);
         let settings = KeyspaceSettings { durability, ..KeyspaceSettings::majority(n) };
         table.keyspaces.insert(KeyspaceId::FIRST_STRONG, Keyspace { name: KEYSPACE.to_owned(), settings });
         change(&mut table);

@@ -11,6 +11,7 @@ use crate::Options;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Member, MemberState, Slot, Table};
 use gtstore_protocol::types::{ClusterId, DiskUuid, Epoch, NodeId};
+use std::collections::BTreeMap;
 
 /// The id of every cluster under test.
 pub const CLUSTER: ClusterId = ClusterId(7);
@@ -49,20 +50,23 @@ pub fn options(addr: &str) -> Options {
     }
 }
 
+/// Ordinary members with the ids 1 to `count`, at the addresses `node1`, `node2` and so on.
+pub fn members(count: u32) -> BTreeMap<NodeId, Member> {
+    let member = |id: u32| Member {
+        addr: format!("node{id}"),
+        disk_uuid: DiskUuid(u128::from(id)),
+        zone: String::new(),
+        weight: 100,
+        state: MemberState::Normal,
+    };
+    (1..=count).map(|id| (NodeId(id), member(id))).collect()
+}
+
 /// A table of this epoch with four members and one sector, which has these replica slots.
 pub fn table(epoch: u64, slots: Vec<Slot>) -> Table {
     let mut table = Table::new(CLUSTER, 3, 1);
     table.epoch = Epoch(epoch);
-    for id in 1..=4u32 {
-        let member = Member {
-            addr: format!("node{id}"),
-            disk_uuid: DiskUuid(u128::from(id)),
-            zone: String::new(),
-            weight: 100,
-            state: MemberState::Normal,
-        };
-        table.members.insert(NodeId(id), member);
-    }
+    table.members = members(4);
     table.next_node = NodeId(5);
     table.sectors[0].conf_epoch = Epoch(epoch);
     table.sectors[0].slots = slots;
