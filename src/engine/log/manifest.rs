@@ -23,10 +23,11 @@ use std::io;
 /// Most segments a manifest lists: at the default segment size, 64 TiB of log.
 pub const MANIFEST_SEGMENTS_MAX: usize = 1 << 20;
 const MAGIC: [u8; 8] = *b"GTSTMAN\0";
-/// The manifest's format versions for cluster levels 9, 10 and 11. All three have the same fields.
+/// The manifest's format versions for cluster levels 9 to 12. All have the same fields.
 const VERSION_1: u32 = 1;
 const VERSION_2: u32 = 2;
 const VERSION_3: u32 = 3;
+const VERSION_4: u32 = 4;
 const HEAD_BYTES: usize = 32;
 const ENTRY_BYTES: usize = 16;
 const SUM_BYTES: usize = 4;
@@ -63,7 +64,8 @@ impl Manifest {
         out.put_u32_le(match self.level {
             level if level < Level::TEN => VERSION_1,
             Level::TEN => VERSION_2,
-            _ => VERSION_3,
+            Level::ELEVEN => VERSION_3,
+            _ => VERSION_4,
         });
         out.put_u32_le(u32::try_from(self.sealed.len()).unwrap_or(u32::MAX));
         out.put_u64_le(self.high_water);
@@ -94,6 +96,7 @@ impl Manifest {
             VERSION_1 => Level::OLDEST,
             VERSION_2 => Level::TEN,
             VERSION_3 => Level::ELEVEN,
+            VERSION_4 => Level::TWELVE,
             other => return Err(ManifestError::Version(other)),
         };
         let count = fields.get_u32_le();
@@ -161,7 +164,9 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read_back() {
-        for manifest in [Manifest::default(), manifest(), Manifest { level: Level::ELEVEN, ..manifest() }] {
+        let at_each_level =
+            (Level::OLDEST.0..=Level::NEWEST.0).map(|it| Manifest { level: Level(it), ..manifest() });
+        for manifest in at_each_level.chain([Manifest::default()]) {
             assert_eq!(Manifest::decode(&manifest.encode()), Ok(manifest.clone()));
             let mut disk = SimDisk::default();
             assert_eq!(Manifest::read(&mut disk).unwrap(), None);

@@ -17,8 +17,10 @@ impl Level {
     pub const TEN: Self = Self(10);
     /// Level 11. `docs/design/upgrades.md` lists what it adds.
     pub const ELEVEN: Self = Self(11);
+    /// Level 12. `docs/design/upgrades.md` lists what it adds.
+    pub const TWELVE: Self = Self(12);
     /// The newest level of this build. A new cluster starts at it.
-    pub const NEWEST: Self = Self::ELEVEN;
+    pub const NEWEST: Self = Self::TWELVE;
 
     /// Checks that a cluster at this level may use a feature that requires `needed`. `feature` names it in the error.
     ///

@@ -213,7 +213,8 @@ impl Run {
             Setup { n, sectors: shape.sectors, evict_after_ms: None, tuning, planted: settings.planted };
         let mut world = World::new(rng.any(), fair, setup);
         if settings.upgrades {
-            world.use_old_release(if settings.seed % 2 == 1 { Level::TEN } else { Level::OLDEST });
+            let levels = [Level::OLDEST, Level::TEN, Level::ELEVEN, Level::ELEVEN];
+            world.use_old_release(levels[(settings.seed % 4) as usize]);
         }
         world.journal = settings.journal.then(Vec::new);
         Self {

@@ -25,6 +25,9 @@ const STEP_US: (u64, u64) = (100_000, 800_000);
 /// The message kinds between servers that were added in level 10. A level is a cluster-wide version of the formats.
 const LEVEL_10_KINDS: [u8; 10] = [0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xc8, 0xc9, 0xca, 0xf8, 0xf9];
 
+/// The message kinds between servers that were added in level 12.
+const LEVEL_12_KINDS: [u8; 0] = [];
+
 #[derive(Debug)]
 pub(super) struct Upgrade {
     phase: Phase,
@@ -44,8 +47,11 @@ enum Phase {
     Done,
 }
 
-/// Whether servers of `level`, which is 9 or 10, understand this kind of message between servers.
+/// Whether servers of `level`, which is 9, 10 or 11, understand this kind of message between servers.
 fn is_known_at(level: Level, kind: u8) -> bool {
+    if level >= Level::ELEVEN {
+        return !LEVEL_12_KINDS.contains(&kind);
+    }
     let of_peers = matches!(kind, 0x41..=0x69 | 0x6d..=0x73 | 0x75..=0x7f)
         || matches!(kind, 0xd1 | 0xd4 | 0xd6 | 0xd7 | 0xd9 | 0xdd | 0xdf);
     let of_managers = matches!(kind, 0x81..=0x8e | 0x91..=0x9a | 0xa1 | 0xa2 | 0xb1 | 0xb2);
