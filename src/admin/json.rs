@@ -288,7 +288,7 @@ pub fn json_owners(table: &Table, keyspace: KeyspaceId, key: &[u8]) -> Map<Strin
 /// A keyspace with its settings, limits and placement, and what it is changing to.
 pub fn json_keyspace(keyspace: &KeyspaceInfo, details: KeyspaceDetails) -> Map<String, Value> {
     let KeyspaceInfo { id, name, settings, .. } = keyspace;
-    let KeyspaceDetails { limits, placement, next_n, next_placement } = details;
+    let KeyspaceDetails { limits, placement, next_n, next_placement, .. } = details;
     let is_strong = id.is_strong();
     object([
         ("id", id.0.into()),

@@ -117,7 +117,7 @@ fn carry_out(store: &mut Store, out: &mut Output<'_>, call: KeyspaceCall) -> Com
 }
 
 fn print(out: &mut Output<'_>, keyspace: &KeyspaceInfo, details: KeyspaceDetails) -> CommandResult {
-    let KeyspaceDetails { limits, placement, next_n, next_placement } = details;
+    let KeyspaceDetails { limits, placement, next_n, next_placement, .. } = details;
     let KeyspaceInfo { id, name, settings, .. } = keyspace;
     let mut words = settings_words(settings, id.is_strong()).to_vec();
     words.extend((placement == Placement::Together).then(|| placement.to_string()));

@@ -249,6 +249,9 @@ fn edit_logged(table: &mut Table, id: KeyspaceId, edit: &Edit) -> Result<Keyspac
         }
         Edit::Limit(limits) => log::info!("keyspace {}, {name:?}, now has {limits}", id.0),
         Edit::Place(placement) => log::info!("keyspace {}, {name:?}, gets the placement {placement}", id.0),
+        Edit::LostPops(lost_pops) => {
+            log::info!("keyspace {}, {name:?}, is set to {lost_pops} lost pops", id.0)
+        }
         Edit::Resize(_) if let Some(n) = table.next_n(id) => {
             log::info!("keyspace {}, {name:?}, is changing to n {n}", id.0);
         }

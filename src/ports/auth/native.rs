@@ -154,7 +154,12 @@ pub fn permit(caller: &Caller, request: &Request<'_>) -> Result<(), Refusal> {
         }
         Request::EditKeyspace(
             _,
-            Edit::Delete | Edit::Set(_) | Edit::Resize(_) | Edit::Limit(_) | Edit::Place(_),
+            Edit::Delete
+            | Edit::Set(_)
+            | Edit::Resize(_)
+            | Edit::Limit(_)
+            | Edit::Place(_)
+            | Edit::LostPops(_),
         )
         | Request::EditKeyspace(_, Edit::Seal(_) | Edit::DeleteSealed { .. } | Edit::AcceptLoss(_))
         | Request::CreateKeyspace(..) => role("keyspace", Role::Keyspaces),
@@ -321,6 +326,7 @@ pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static 
                 Edit::AcceptLoss(seen) => format!("accept-loss {name} up to epoch {seen}"),
                 Edit::Limit(limits) => format!("set {name}: {limits}"),
                 Edit::Place(placement) => format!("set {name}: placement {placement}"),
+                Edit::LostPops(lost_pops) => format!("set {name}: {lost_pops} lost pops"),
                 Edit::Set(set) | Edit::Resize(set) => {
                     format!("set {name}: n {}, r {}, w {}, {}", set.n, set.r, set.w, set.durability)
                 }

@@ -6,8 +6,8 @@
 
 use super::{Answer, Call, Error, ErrorKind, Outcome, Target};
 use crate::ring::{
-    Edit, Keyspace, KeyspaceError, KeyspaceLimits, KeyspaceSettings, Level, LimitsChoice, Placement,
-    SEAL_LIFTED, SettingsChoice, Table,
+    Edit, Keyspace, KeyspaceError, KeyspaceLimits, KeyspaceSettings, Level, LimitsChoice, LostPops,
+    Placement, SEAL_LIFTED, SettingsChoice, Table,
 };
 use crate::types::{Epoch, KeyspaceId};
 use crate::wire::client::{ClientReply, ClientRequest, Reason, v1};
@@ -31,6 +31,8 @@ pub struct KeyspaceDetails {
     pub limits: KeyspaceLimits,
     /// Whether its keys share one set of owners.
     pub placement: Placement,
+    /// What becomes of a popped element that may not have reached its client.
+    pub lost_pops: LostPops,
     /// The N that the keyspace is being resized to, if any.
     pub next_n: Option<u8>,
     /// The placement that the keyspace is being relocated to, if any.
@@ -46,8 +48,10 @@ pub struct KeyspaceCall {
     keyspace: KeyspaceInfo,
     /// The keyspace's details after this request.
     details: KeyspaceDetails,
-    /// If these differ from the limits in `details`, a second request sets them.
-    wanted_limits: KeyspaceLimits,
+    /// The details that the caller wants. A further request sets each one that differs from `details`.
+    wanted: KeyspaceDetails,
+    /// The cluster's level.
+    level: Level,
     purpose: Purpose,
     /// Set if this request only seals the keyspace, which stops its writes. It is the deletion or rename to request
     /// once the seal is confirmed.
@@ -61,8 +65,9 @@ enum Purpose {
     Change,
     /// It creates a keyspace that already exists.
     Repeat,
-    /// It sets the limits, after an earlier request has made the rest of the change.
-    Limits,
+    /// It sets one of the details, after an earlier request has given the keyspace its settings. The value has the
+    /// details from before this request.
+    Detail(KeyspaceDetails),
 }
 
 /// A change that first needs the keyspace's writes to be stopped (a seal). Otherwise a delayed request could take
@@ -113,6 +118,7 @@ impl KeyspaceDetails {
         Self {
             limits: table.limits_of(id),
             placement: table.placement_of(id),
+            lost_pops: table.lost_pops_of(id),
             next_n: table.next_n(id),
             next_placement: table.next_placement(id),
         }
@@ -130,7 +136,8 @@ impl KeyspaceCall {
             request,
             keyspace: KeyspaceInfo::named(&table, name)?,
             details,
-            wanted_limits: details.limits,
+            wanted: details,
+            level: table.level,
             purpose,
             order: None,
         })
@@ -147,8 +154,10 @@ impl KeyspaceCall {
             _ if table.level < Level::ELEVEN => None,
             Edit::Delete => Some(Order::Delete { origin }),
             Edit::Rename(new) => (new != name).then(|| Order::Rename(new.clone())),
-            Edit::Set(_) | Edit::Resize(_) | Edit::Limit(_) | Edit::Place(_) | Edit::AcceptLoss(_) => None,
-            Edit::Seal(_) | Edit::DeleteSealed { .. } | Edit::RenameSealed { .. } => None,
+            Edit::Set(_) | Edit::Resize(_) | Edit::Limit(_) | Edit::Place(_) | Edit::LostPops(_) => None,
+            Edit::AcceptLoss(_) | Edit::Seal(_) | Edit::DeleteSealed { .. } | Edit::RenameSealed { .. } => {
+                None
+            }
         };
         let seal = Edit::Seal(before.name.clone());
         let request = if order.is_some() { &seal } else { edit }.request(before.id);
@@ -157,7 +166,8 @@ impl KeyspaceCall {
             request,
             keyspace: after.unwrap_or(before),
             details,
-            wanted_limits: details.limits,
+            wanted: details,
+            level: table.level,
             purpose: Purpose::Change,
             order,
         })
@@ -176,7 +186,7 @@ impl KeyspaceCall {
     pub fn set(table: Table, name: &str, choice: SettingsChoice) -> Result<Self, Error> {
         let KeyspaceInfo { id, settings, .. } = KeyspaceInfo::named(&table, name)?;
         if choice == SettingsChoice::default() && table.has_become_synced(id) {
-            // No setting is to change, so the caller only wants to set limits. Send a request about limits, because a
+            // No setting is to change, so the caller only wants to set details. Send a request about limits, because a
             // request that repeats the settings would include the durability `sync`, and the manager would then wait
             // for every owner.
             let limits = table.limits_of(id);
@@ -201,13 +211,29 @@ impl KeyspaceCall {
                 format!("keyspace {name:?} exists with other limits: {present}; see `gtstore keyspace set`");
             return Err(refusal(KeyspaceError::Exists(text)));
         }
-        self.wanted_limits = wanted;
+        self.wanted.limits = wanted;
+        Ok(self)
+    }
+
+    /// Also sets what becomes of lost pops, if `choice` says. A creation fails if the keyspace already exists with the
+    /// other setting.
+    pub fn with_lost_pops(mut self, choice: Option<LostPops>) -> Result<Self, Error> {
+        let [present, wanted] = [self.details.lost_pops, choice.unwrap_or(self.details.lost_pops)];
+        wanted.check(self.keyspace.id, self.level).map_err(refusal)?;
+        if self.purpose == Purpose::Repeat && wanted != present {
+            let name = &self.keyspace.name;
+            let text = format!(
+                "keyspace {name:?} exists, and is set to {present} lost pops; see `gtstore keyspace set`"
+            );
+            return Err(refusal(KeyspaceError::Exists(text)));
+        }
+        self.wanted.lost_pops = wanted;
         Ok(self)
     }
 
     /// The details that the keyspace will have once all calls are done.
     pub fn details(&self) -> KeyspaceDetails {
-        KeyspaceDetails { limits: self.wanted_limits, ..self.details }
+        self.wanted
     }
 
     /// Whether this call only seals the keyspace, which stops its writes. Such a call deletes or renames nothing,
@@ -236,8 +262,8 @@ impl KeyspaceCall {
                 "too few nodes have confirmed that they take no more writes for the keyspace; nothing was changed; \
                  start or evict the nodes that `gtstore health` names",
             )),
-            (outcome, _) if self.purpose == Purpose::Limits => {
-                Err(self.without_limits(&outcome.err().unwrap_or_else(unknown_request)))
+            (outcome, _) if let Purpose::Detail(before) = self.purpose => {
+                Err(self.without_details(before, &outcome.err().unwrap_or_else(unknown_request)))
             }
             (Ok(_), _) => Err(unknown_request()),
             (Err(error), _) if error.text == SEAL_LIFTED => Err(Error::new(ErrorKind::Failed, error.text)),
@@ -258,24 +284,36 @@ impl KeyspaceCall {
         }
     }
 
-    /// Completes the change, or continues with a request that sets the limits. They need their own request, because the
-    /// released messages have no field for them.
+    /// Completes the change, or continues with a request that sets a detail. Each needs its own request, because the
+    /// released messages have no field for it.
     fn after_change(self, id: KeyspaceId) -> Progress {
-        let (details, keyspace) = (self.details(), KeyspaceInfo { id, ..self.keyspace });
-        if details == self.details {
+        let keyspace = KeyspaceInfo { id, ..self.keyspace };
+        let KeyspaceDetails { limits, lost_pops, .. } = self.wanted;
+        let (edit, details) = if limits != self.details.limits {
+            (Edit::Limit(limits), KeyspaceDetails { limits, ..self.details })
+        } else if lost_pops != self.details.lost_pops {
+            (Edit::LostPops(lost_pops), KeyspaceDetails { lost_pops, ..self.details })
+        } else {
             return Progress::Done(keyspace);
-        }
-        let request = Edit::Limit(details.limits).request(id);
-        Progress::Next(Box::new(Self { request, keyspace, details, purpose: Purpose::Limits, ..self }))
+        };
+        let (request, purpose) = (edit.request(id), Purpose::Detail(self.details));
+        Progress::Next(Box::new(Self { request, keyspace, details, purpose, ..self }))
     }
 
-    /// The error for a failed request that sets the limits. The rest of the change was made, so the error's kind must
-    /// not say that nothing was done.
-    fn without_limits(&self, cause: &Error) -> Error {
+    /// The error for a failed request that sets a detail. The rest of the change was made, so the error's kind must not
+    /// say that nothing was done. `before` has the details from before that request.
+    fn without_details(&self, before: KeyspaceDetails, cause: &Error) -> Error {
         let (name, why) = (&self.keyspace.name, &cause.text);
-        let state = if is_without_effect(cause) { "are not set" } else { "may not be set" };
+        let (what, verb, them) =
+            match (before.limits == self.wanted.limits, before.lost_pops == self.wanted.lost_pops) {
+                (false, false) => ("limits and its policy for lost pops", "are", "them"),
+                (false, true) => ("limits", "are", "them"),
+                (true, _) => ("policy for lost pops", "is", "it"),
+            };
+        let state = if is_without_effect(cause) { format!("{verb} not") } else { "may not be".to_owned() };
         let text = format!(
-            "keyspace {name:?} has its settings, but its limits {state}: {why}; set them with `gtstore keyspace set`"
+            "keyspace {name:?} has its settings, but its {what} {state} set: {why}; set {them} with `gtstore keyspace \
+             set`"
         );
         Error::new(ErrorKind::Unknown, text)
     }
@@ -316,13 +354,37 @@ mod tests {
     }
 
     #[test]
+    fn limits_and_lost_pops_are_each_set_by_a_request_after_the_creation() {
+        let settings = KeyspaceSettings::strong(1, crate::ring::Durability::Os);
+        let bound = LimitsChoice { bytes_max: Some(1 << 30), ..LimitsChoice::default() };
+        let create = KeyspaceCall::create(Table::new(ClusterId(1), 1, 1), "jobs", settings).unwrap();
+        let mut call = create.limited(bound).unwrap().with_lost_pops(Some(LostPops::Return)).unwrap();
+        let id = KeyspaceId::FIRST_STRONG;
+        let granted = || Ok(Answer::Told(ClientReply::KeyspaceCreated(id)));
+        for (edit, said) in [
+            (Edit::Limit(call.details().limits), "its limits and its policy for lost pops are not set"),
+            (Edit::LostPops(LostPops::Return), "but its policy for lost pops is not set"),
+        ] {
+            let Ok(Progress::Next(next)) = call.finish(granted()) else { panic!("{edit:?} is not sent") };
+            call = *next;
+            assert_eq!(call.request, edit.request(id));
+            let error = call.clone().finish(Err(Error::new(ErrorKind::Refused, "busy"))).unwrap_err();
+            assert!(error.text.contains(said), "{error}");
+        }
+        assert!(matches!(call.finish(granted()), Ok(Progress::Done(_))));
+    }
+
+    #[test]
     fn a_failure_to_set_the_limits_does_not_say_that_nothing_was_done() {
         let (id, name, settings) = (KeyspaceId(1), "cache".to_owned(), KeyspaceSettings::majority(1));
+        let details = KeyspaceDetails::of(&Table::new(ClusterId(1), 1, 1), id);
+        let limits = KeyspaceLimits { bytes_max: 1 << 30, ..KeyspaceLimits::DEFAULT };
         let create = KeyspaceCall {
             request: ClientRequest::CreateKeyspace { name: name.clone(), settings },
             keyspace: KeyspaceInfo { id, name, settings },
-            details: KeyspaceDetails::of(&Table::new(ClusterId(1), 1, 1), id),
-            wanted_limits: KeyspaceLimits { bytes_max: 1 << 30, ..KeyspaceLimits::DEFAULT },
+            details,
+            wanted: KeyspaceDetails { limits, ..details },
+            level: Level::NEWEST,
             purpose: Purpose::Change,
             order: None,
         };

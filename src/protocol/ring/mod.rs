@@ -17,8 +17,8 @@ pub use change::ChangeError;
 pub use changes::{Ages, Changes};
 pub use hash::{HASH_SLOTS, hash_slot, sector_of, sector_of_slot, tag_beside, tag_for_slot, tag_of};
 pub use keyspaces::{
-    Edit, KeyspaceError, KeyspaceLimits, KeyspaceState, LimitsChoice, Loss, LostCopies, SEAL_LIFTED,
-    SectorSet, SettingsChoice, WhenFull,
+    Edit, KeyspaceError, KeyspaceLimits, KeyspaceState, LimitsChoice, Loss, LostCopies, LostPops,
+    SEAL_LIFTED, SectorSet, SettingsChoice, WhenFull,
 };
 pub(crate) use leaders::Choice;
 pub use leaders::Leaders;

@@ -46,9 +46,11 @@ pub const MIRRORS: u64 = 256;
 /// The bit of `capabilities` for tables with the states of keyspaces, and for the edits that stop a keyspace's writes
 /// before it is deleted or renamed.
 pub const KEYSPACE_STATES: u64 = 512;
+/// The bit of `capabilities` for tables with the fields that level 12 adds.
+pub const LEVEL_TWELVE: u64 = 1024;
 /// All capabilities of this build.
 const CAPABILITIES: u64 =
-    PACKS | EXPIRY_TIMES | BACKUPS | WATCHES | LIMITS | LEVELS | MIRRORS | KEYSPACE_STATES;
+    PACKS | EXPIRY_TIMES | BACKUPS | WATCHES | LIMITS | LEVELS | MIRRORS | KEYSPACE_STATES | LEVEL_TWELVE;
 
 /// Marks the error text of a failed dial that a retry cannot fix: a wrong login, or a certificate that is not trusted.
 pub const DENIED: &str = "access denied";

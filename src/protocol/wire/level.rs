@@ -1,12 +1,13 @@
-//! The encoding of what levels 10 and 11 add to the table: two wrappers that clients get too, and one only for servers.
+//! The encoding of what levels 10 to 12 add to the table: three wrappers that clients get too, and one only for servers.
 //!
 //! ```text
-//! servers' wrapper ( revisions ( states ( shared wrapper ( limits ( table ) ) ) ) )
+//! servers' wrapper ( revisions ( level 12 ( states ( shared wrapper ( limits ( table ) ) ) ) ) )
 //! each: | format u16 | level u16 | the inner bytes | fields | CRC-32C |
 //! ```
 //! A table at level 9 has none of them, and so must have the defaults in these fields. The states and homes of
 //! keyspaces, the members' machines and the leaders belong to level 11, and their wrapper is left out while there are
-//! none. A client gets only the wrappers that it can read.
+//! none. So is the wrapper of level 12 while its fields have their defaults. A client gets only the wrappers that it
+//! can read.
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Ascending, Field, List, Max};
@@ -19,6 +20,7 @@ use crate::limits::{
     SECTORS_MAX,
 };
 use crate::ring::{Homes, KeyspaceState, Leaders, Level, Loss, LostCopies, Managers, SectorSet, Table};
+use crate::types::KeyspaceId;
 use bytes::Bytes;
 
 /// An outer layer around an encoded table, by which a later release adds fields, and the functions that encode those
@@ -50,6 +52,10 @@ pub(super) const SERVERS: Wrapper =
 /// the leaders. Clients get it too.
 pub(super) const STATES: Wrapper =
     Wrapper { format: 260, is_needed: has_states, write: write_states, read: read_states, ..SHARED };
+/// The outer layer of the table with all fields that level 12 adds: the keyspaces that return lost pops. Clients get it
+/// too.
+pub(super) const TWELVE: Wrapper =
+    Wrapper { format: 261, is_needed: has_twelve, write: write_twelve, read: read_twelve, ..SHARED };
 
 fn write_shared(table: &Table, out: &mut Writer) {
     resize::write(table, out);
@@ -130,6 +136,25 @@ fn are_homes_valid(Table { homes, sectors, keyspaces, resize, .. }: &Table) -> b
         && homes.next.iter().all(|(id, next)| is_steady(id) && next.is_some() != homes.now.contains_key(id))
 }
 
+fn has_twelve(table: &Table) -> bool {
+    !table.returning.is_empty()
+}
+
+fn write_twelve(table: &Table, out: &mut Writer) {
+    Field::<List<KEYSPACES_MAX>>::write(&Vec::from_iter(table.returning.iter().copied()), out);
+}
+
+fn read_twelve(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError> {
+    let returning: Vec<KeyspaceId> = Field::<List<KEYSPACES_MAX>>::read(reader, "lost pops")?;
+    let may_return = |id: &KeyspaceId| id.is_strong() && table.keyspaces.contains_key(id);
+    if !(returning.is_sorted_by(|a, b| a < b) && returning.iter().all(may_return)) {
+        return Err(DecodeError::Invalid("lost pops"));
+    }
+    table.returning = returning.into_iter().collect();
+    let is_valid = table.level >= Level::TWELVE && has_twelve(table);
+    if is_valid { Ok(()) } else { Err(DecodeError::Invalid("fields of level 12")) }
+}
+
 fn write_servers(table: &Table, out: &mut Writer) {
     table.managers.write(out);
 }
@@ -198,9 +223,9 @@ impl Wrapper {
 mod tests {
     use super::*;
     use crate::ring::{Durability, KeyspaceLimits, KeyspaceSettings};
-    use crate::types::{ClusterId, KeyspaceId};
+    use crate::types::ClusterId;
     use crate::wire::client::ClientReply;
-    use crate::wire::hello::{KEYSPACE_STATES, LEVELS, LIMITS};
+    use crate::wire::hello::{KEYSPACE_STATES, LEVEL_TWELVE, LEVELS, LIMITS};
     use crate::wire::{client_table, decode_table, encode_table};
 
     #[test]
@@ -230,6 +255,31 @@ mod tests {
             [LEVELS | LIMITS | KEYSPACE_STATES, LEVELS | LIMITS, 0].map(origin_with),
             [first, second, second]
         );
+    }
+
+    #[test]
+    fn only_a_client_that_asks_for_them_gets_the_fields_of_level_12() {
+        let mut table = Table::new(ClusterId(1), 1, 4);
+        let first = table.create_keyspace("redis-0", KeyspaceSettings::strong(1, Durability::Os)).unwrap();
+        table.replace_keyspace(first).unwrap();
+        let told = |table: &Table| ClientReply::Table(client_table(&encode_table(table)));
+        let without = told(&Table { returning: [].into(), ..table.clone() });
+        assert_eq!(told(&table).within(|| LEVEL_TWELVE | KEYSPACE_STATES | LEVELS | LIMITS), None);
+        assert_eq!(told(&table).within(|| KEYSPACE_STATES | LEVELS | LIMITS).as_ref(), Some(&without));
+        for older in [LEVELS | LIMITS, LIMITS, 0] {
+            assert_eq!(told(&table).within(|| older), without.within(|| older));
+        }
+    }
+
+    #[test]
+    fn a_table_that_returns_lost_pops_where_it_may_not_is_refused() {
+        let mut table = Table::new(ClusterId(1), 1, 4);
+        let id = table.create_keyspace("redis-0", KeyspaceSettings::strong(1, Durability::Os)).unwrap();
+        let unknown = KeyspaceId(id.0 + 1);
+        for (level, id) in [(Level::ELEVEN, id), (Level::TWELVE, KeyspaceId(0)), (Level::TWELVE, unknown)] {
+            let wrong = Table { level, returning: [id].into(), ..table.clone() };
+            assert!(decode_table(encode_table(&wrong)).is_err(), "{level}, {id:?}");
+        }
     }
 
     #[test]

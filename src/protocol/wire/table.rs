@@ -57,7 +57,8 @@ pub fn encode_table(table: &Table) -> Bytes {
         Field::<ClientAddrs>::write(&table.client_addrs, &mut out);
     }
     let shared = level::SHARED.wrap(table, keyspace_limits::wrap(table, revisions::summed(out)));
-    level::SERVERS.wrap(table, revisions::wrap(table, level::STATES.wrap(table, shared)))
+    let for_clients = level::TWELVE.wrap(table, level::STATES.wrap(table, shared));
+    level::SERVERS.wrap(table, revisions::wrap(table, for_clients))
 }
 
 /// Reads a table and checks it.
@@ -76,7 +77,7 @@ fn decode_revised(bytes: Bytes) -> Result<Table, DecodeError> {
 }
 
 fn decode_unrevised(bytes: Bytes) -> Result<Table, DecodeError> {
-    level::STATES.unwrap(bytes, decode_shared)
+    level::TWELVE.unwrap(bytes, |inner| level::STATES.unwrap(inner, decode_shared))
 }
 
 fn decode_shared(bytes: Bytes) -> Result<Table, DecodeError> {
@@ -146,6 +147,7 @@ fn decode_plain(bytes: Bytes) -> Result<Table, DecodeError> {
         keyspaces,
         revisions: BTreeMap::new(),
         limits: BTreeMap::new(),
+        returning: Default::default(),
         states: BTreeMap::new(),
         losses: BTreeMap::new(),
         resize: Default::default(),

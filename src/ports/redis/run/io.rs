@@ -16,7 +16,8 @@ use gtstore_values::single_key::{Mark, take_reply};
 use std::sync::Arc;
 
 /// How many numbered databases there are, as in Redis.
-pub const DATABASES: u8 = DATABASE_NAMES.len() as u8;
+pub const DATABASES: u8 = gtstore_protocol::limits::REDIS_DATABASES;
+const _: () = assert!(DATABASE_NAMES.len() == DATABASES as usize);
 
 /// The runner's configuration.
 #[derive(Clone, Copy, Debug)]

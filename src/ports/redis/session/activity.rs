@@ -48,6 +48,10 @@ pub struct Metrics {
     pub delivered: u64,
     /// Subscribers that were closed, by the reason.
     pub closed_subscribers: BTreeMap<&'static str, u64>,
+    /// Popped elements that this node has had pushed back, because their clients may not have got them.
+    pub returned: u64,
+    /// The returned elements that are not yet in an event of the history, by keyspace.
+    pub(crate) returned_untold: BTreeMap<String, u64>,
     /// How long the cluster took for jobs.
     pub times: Histogram,
 }
@@ -130,6 +134,14 @@ impl Default for SlowLog {
 }
 
 impl Metrics {
+    /// Counts popped elements that this node has had pushed back to a keyspace.
+    pub fn count_returned(&mut self, keyspace: &str, elements: u64) {
+        self.returned += elements;
+        if elements > 0 {
+            *self.returned_untold.entry(keyspace.to_owned()).or_default() += elements;
+        }
+    }
+
     pub(super) fn count_closed(&mut self, reason: &'static str, subscribers: u64) {
         *self.closed_subscribers.entry(reason).or_default() += subscribers;
     }

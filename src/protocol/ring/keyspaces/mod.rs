@@ -11,12 +11,14 @@
 mod durability;
 mod limits;
 mod loss;
+mod pops;
 mod state;
 #[cfg(test)]
 mod tests;
 
 pub use limits::{KeyspaceLimits, LimitsChoice, WhenFull};
 pub use loss::{Loss, LostCopies, SectorSet};
+pub use pops::LostPops;
 pub use state::{KeyspaceState, SEAL_LIFTED};
 
 use super::{Conflict, Durability, Keyspace, KeyspaceSettings, Level, NameError, Placement, Revision, Table};
@@ -62,6 +64,8 @@ pub enum Edit {
     Limit(KeyspaceLimits),
     /// Change the keyspace's placement. This only [begins](Table::is_redistributing) the relocation.
     Place(Placement),
+    /// Set what becomes of a popped element that may not have reached its client. Sent only from level 12 on.
+    LostPops(LostPops),
 }
 
 /// The keyspace settings given on a command line or in an HTTP query. A setting that was not given is `None`.
@@ -164,6 +168,7 @@ impl Table {
         }
         let id = self.unused_id(is_strong)?;
         self.keyspaces.insert(id, Keyspace { name: name.to_owned(), settings });
+        self.set_default_lost_pops(id, name);
         Ok(id)
     }
 
@@ -183,6 +188,7 @@ impl Table {
             }
             Edit::AcceptLoss(seen) => return self.accept_loss(id, *seen),
             Edit::Place(placement) => return self.place(id, *placement),
+            Edit::LostPops(lost_pops) => return self.set_lost_pops(id, *lost_pops),
             Edit::Seal(name) if *name != before.name => {
                 return Err(KeyspaceError::NotNow(SEAL_LIFTED.to_owned()));
             }
@@ -266,10 +272,12 @@ impl Table {
         let keyspace = self.keyspaces.get(&id).filter(|_| self.may_replace(id))?.clone();
         let (successor, limits) = (self.unused_id(true).ok()?, self.limits_of(id));
         let state = KeyspaceState { origin: Some(self.origin_of(id)), ..KeyspaceState::default() };
+        let returns_pops = self.returns_pops(id);
         self.edit_keyspace(id, &Edit::Delete).ok()?;
         self.keyspaces.insert(successor, keyspace);
         self.set_limits(successor, limits);
         self.states.insert(successor, state);
+        self.returning.extend(returns_pops.then_some(successor));
         if let Some(&home) = self.homes.now.get(&id) {
             self.homes.now.insert(successor, home);
         }
@@ -359,6 +367,7 @@ impl Table {
             | Edit::Set(_)
             | Edit::Resize(_)
             | Edit::Place(_)
+            | Edit::LostPops(_)
             | Edit::Limit(_) => Err(KeyspaceError::Deleted),
         }
     }
@@ -371,6 +380,7 @@ impl Table {
         if after.as_ref().is_none_or(Keyspace::is_draining) {
             self.lift_seal(id);
             self.limits.remove(&id);
+            self.returning.remove(&id);
             self.losses.remove(&id);
             self.resize.first_n.remove(&id);
             self.cancel_resize(|changing, _| changing == id);

@@ -207,6 +207,8 @@ pub struct Table {
     pub revisions: BTreeMap<KeyspaceId, Revision>,
     /// The limits of each keyspace whose limits differ from the defaults. Draining keyspaces have no entry.
     pub limits: BTreeMap<KeyspaceId, KeyspaceLimits>,
+    /// The strong keyspaces that [return lost pops](Self::returns_pops). It is empty below level 12.
+    pub returning: BTreeSet<KeyspaceId>,
     /// Extra state for each keyspace whose writes were ever stopped (sealed), or that replaced another in a flush.
     pub states: BTreeMap<KeyspaceId, KeyspaceState>,
     /// For each strong keyspace that has lost a majority of the copies of some sector, the latest such loss.
@@ -403,6 +405,7 @@ impl Table {
             keyspaces: BTreeMap::from([(KeyspaceId(0), default)]),
             revisions: BTreeMap::new(),
             limits: BTreeMap::new(),
+            returning: BTreeSet::new(),
             states: BTreeMap::new(),
             losses: BTreeMap::new(),
             resize: Resize::default(),

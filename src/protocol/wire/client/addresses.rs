@@ -6,7 +6,7 @@
 use super::{ClientReply, DataReply, DataResult, Reason};
 use crate::ring::{Level, Table};
 use crate::types::NodeId;
-use crate::wire::hello::{KEYSPACE_STATES, LEVELS, LIMITS};
+use crate::wire::hello::{KEYSPACE_STATES, LEVEL_TWELVE, LEVELS, LIMITS};
 use crate::wire::table::{decode_table, encode_table, has_client_addrs};
 use crate::wire::{client_table, keyspace_limits, level};
 use bytes::Bytes;
@@ -73,14 +73,17 @@ impl ClientReply {
 /// Strips from an encoded table the outer layers, added by later releases, that a client with these capabilities cannot
 /// read.
 fn table_within(mut bytes: Bytes, capabilities: u64) -> Bytes {
-    let all = KEYSPACE_STATES | LEVELS | LIMITS;
-    if capabilities & all != all {
+    let lacks = |needed: u64| capabilities & needed != needed;
+    if lacks(LEVEL_TWELVE | KEYSPACE_STATES | LEVELS | LIMITS) {
+        bytes = level::TWELVE.inner(&bytes).unwrap_or(bytes);
+    }
+    if lacks(KEYSPACE_STATES | LEVELS | LIMITS) {
         bytes = level::STATES.inner(&bytes).unwrap_or(bytes);
     }
-    if capabilities & (LEVELS | LIMITS) != LEVELS | LIMITS {
+    if lacks(LEVELS | LIMITS) {
         bytes = level::SHARED.inner(&bytes).unwrap_or(bytes);
     }
-    if capabilities & LIMITS == 0 {
+    if lacks(LIMITS) {
         bytes = keyspace_limits::inner(&bytes).unwrap_or(bytes);
     }
     bytes

@@ -12,7 +12,7 @@ use crate::limits::{
     LARGE_VALUE_BYTES_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, SECTORS_MAX, SIBLINGS_DECODED_MAX,
     TEXT_BYTES_MAX, TRANSFERS_TOLD_MAX, VALUE_BYTES_MAX, ZONE_BYTES_MAX,
 };
-use crate::ring::{Edit, Placement};
+use crate::ring::{Edit, LostPops, Placement};
 use crate::types::{Epoch, Health, NodeId, OpId};
 use crate::version::Content;
 use crate::wire::codec::{DecodeError, Reader, Writer};
@@ -81,7 +81,9 @@ enums! {
         1 => Delete, 2 => Rename(name: Max<KEYSPACE_NAME_BYTES_MAX>), 3 => Set(settings), 4 => Limit(limits),
         5 => Resize(settings), 6 => Seal(name: Max<KEYSPACE_NAME_BYTES_MAX>), 7 => DeleteSealed { seal, origin },
         8 => RenameSealed { seal, name: Max<KEYSPACE_NAME_BYTES_MAX> }, 9 => AcceptLoss(seen), 10 => Place(placement),
+        11 => LostPops(lost_pops),
     }
+    LostPops, "policy for lost pops" { 1 => Drop, 2 => Return }
     Placement, "placement" { 1 => Spread, 2 => Together }
     TraceRole, "trace role" { 1 => Forwarder, 2 => Coordinator, 3 => Replica, 4 => Fallback }
     Health, "health" { 1 => Up, 2 => Suspected, 3 => CutOff, 4 => Down }
