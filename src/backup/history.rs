@@ -106,6 +106,7 @@ mod tests {
                 logins: (!gaps.users).then(Default::default),
                 limits: None,
                 together: None,
+                returning: None,
             };
             let gaps = Some(gaps).filter(|gaps| *gaps != Gaps::default());
             Listed { number, head, tail: Some(Tail { gaps, ..Tail::default() }) }

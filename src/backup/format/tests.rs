@@ -42,6 +42,7 @@ fn save_entries(entries: &[Entry], base: &[Vec<u8>], deletes: Deletes) -> (Vec<u
         logins: None,
         limits: None,
         together: None,
+        returning: None,
     };
     let mut run = Vec::new();
     let base = open(base).ok().map(|chain| Base { chain, deletes });

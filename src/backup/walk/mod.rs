@@ -90,7 +90,10 @@ impl<'a> Walk<'a> {
     /// The header for a backup file of this snapshot. Users and tokens are left for the caller to add.
     pub fn head(&mut self, base: Option<CutId>) -> Result<Head, Error> {
         let Cut { id, at, table, .. } = self.source.cut;
-        let together = Some(Vec::from_iter(table.homes.now.keys().copied())).filter(|all| !all.is_empty());
+        // Empty lists at the end of the header are left out, so that earlier releases can read it.
+        let returning = Some(Vec::from_iter(table.returning.iter().copied())).filter(|all| !all.is_empty());
+        let together = Some(Vec::from_iter(table.homes.now.keys().copied()))
+            .filter(|all| !all.is_empty() || returning.is_some());
         Ok(Head {
             id: *id,
             base,
@@ -103,6 +106,7 @@ impl<'a> Walk<'a> {
             limits: Some(Vec::from_iter(table.limits.clone()))
                 .filter(|all| !all.is_empty() || together.is_some()),
             together,
+            returning,
         })
     }
 

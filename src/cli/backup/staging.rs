@@ -17,7 +17,7 @@ use gtstore_client::{Error, KeyspaceId, KeyspaceSettings, Store, StoreOptions, T
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
-use gtstore_protocol::ring::{Edit, Keyspace, KeyspaceLimits, Placement, Table, tag_of};
+use gtstore_protocol::ring::{Edit, Keyspace, KeyspaceLimits, Level, LostPops, Placement, Table, tag_of};
 use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_server::console::say;
 use std::time::Instant;
@@ -38,6 +38,7 @@ pub(super) struct Staging {
     /// The keyspace's limits. They are set after it is filled, so that no restored key is refused or evicted.
     limits: KeyspaceLimits,
     placement: Placement,
+    lost_pops: LostPops,
     /// True if the keyspace is `default` and `--merge` keeps its existing keys.
     is_merged: bool,
     pub(super) stage: Stage,
@@ -115,7 +116,14 @@ impl Staging {
                 "note: with --merge, \"default\" keeps its settings and limits, and those of the backup differ",
             );
         }
-        let placement = head.placement_of(saved.id);
+        let (placement, mut lost_pops) = (head.placement_of(saved.id), head.lost_pops_of(saved.id));
+        if lost_pops == LostPops::Return && table.level < Level::TWELVE {
+            lost_pops = LostPops::Drop;
+            say(format_args!(
+                "note: the keyspace {name:?} returned lost pops, which needs level 12. Once this cluster's upgrade is \
+                 finished, run 'gtstore keyspace set {name} --lost-pops return'"
+            ));
+        }
         Ok(Some(Self {
             saved: saved.id,
             name,
@@ -123,6 +131,7 @@ impl Staging {
             settings,
             limits,
             placement,
+            lost_pops,
             is_merged,
             stage: Stage::Planned,
         }))
@@ -150,6 +159,11 @@ impl Staging {
         }
         store.create_keyspace(&self.hidden, self.settings)?;
         self.stage = Stage::Hidden(id_of(store, &self.hidden)?);
+        // The hidden name is no Redis database's, so the keyspace has begun without returning lost pops.
+        if self.lost_pops == LostPops::Return {
+            let table = store.table(Target::Manager)?;
+            store.keyspace_call(KeyspaceCall::edit(table, &self.hidden, &Edit::LostPops(self.lost_pops))?)?;
+        }
         match self.placement {
             Placement::Together => gather_new(store, &self.hidden, &self.name),
             Placement::Spread => Ok(()),
