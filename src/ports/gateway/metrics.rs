@@ -52,6 +52,11 @@ fn collect(checkup: Checkup, facts: Facts, verdict: Verdict) -> Answered {
             text.one("gtstore_watches", "Watches that this node serves.", gateway.watches);
         }
         gateway.redis_metrics.iter().for_each(|redis| text.redis(redis));
+        if let Some(elements) = gateway.returned_elements {
+            let help =
+                "Popped elements that this node has returned, because their clients may not have got them.";
+            text.one("gtstore_redis_returned_elements_total", help, elements);
+        }
         text.identity(&facts.status, gateway.options.holds_keys);
         text.status(&facts.status);
         if let Some(table) = &facts.table {

@@ -176,6 +176,8 @@ pub struct Gateway {
     pub(crate) node_metrics: Option<NodeMetrics>,
     /// The Redis port's part of `/metrics`, if the process has such a port.
     pub(crate) redis_metrics: Option<session::Metrics>,
+    /// The popped elements that the local node has returned, which it does even without a Redis port.
+    pub(crate) returned_elements: Option<u64>,
     /// The number of watches that the local node serves.
     pub(crate) watches: usize,
     /// Log lines that the process has lost, for `/metrics`.
@@ -337,6 +339,7 @@ impl Gateway {
             responses: BTreeMap::new(),
             node_metrics: None,
             redis_metrics: None,
+            returned_elements: None,
             watches: 0,
             log_lines_dropped: 0,
             is_exposed: false,

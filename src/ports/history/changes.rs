@@ -76,9 +76,10 @@ fn of_keyspace(before: &Table, now: &Table, id: KeyspaceId) -> Option<Deed> {
         let limits = table.limits.get(&id).map(|limits| format!(", {limits}")).unwrap_or_default();
         let is_together = table.next_placement(id).unwrap_or(table.placement_of(id)) == Placement::Together;
         let placement = if is_together { ", together" } else { "" };
+        let pops = if table.returns_pops(id) { ", returns lost pops" } else { "" };
         Some((
             keyspace.name.as_str(),
-            format!("N {n}, {kind}, durability {}{placement}{limits}", set.durability),
+            format!("N {n}, {kind}, durability {}{placement}{pops}{limits}", set.durability),
         ))
     });
     let deed = |command: &str, verb: &str, name: &str, rest: &str| {

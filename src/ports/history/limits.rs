@@ -57,5 +57,9 @@ pub(crate) const CHECK_MS: (u64, u64) = (1900, 60_000);
 pub(crate) const INTENTS_MAX: usize = 256;
 /// How long the event for a change is held back, so that another server can report which user has requested it.
 pub(crate) const INTENT_WAIT_MS: u64 = 500;
+/// How many events about returned elements a node may record in quick succession, and the interval between further
+/// ones. A node then makes about 100 a day at most, which is few beside `EVENTS_KEPT`.
+pub(crate) const RETURN_EVENTS_BURST: u64 = 5;
+pub(crate) const RETURN_EVENTS_EVERY_MS: u64 = 15 * 60_000;
 /// Equal events within this time are recorded once. A request is also matched to a change only within this time.
 pub(crate) const SAME_EVENT_MS: u64 = 10_000;

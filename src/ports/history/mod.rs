@@ -26,6 +26,7 @@
 //! | `store` | the entries in memory, their merge and their bounds |
 //! | `figures` | the columns of a row: measuring them, and adding them up |
 //! | `changes`, `witness` | the events between two statuses or tables; who records them, and with which user |
+//! | `returns` | the events for popped elements that were returned, and their pace |
 //! | `link` | what one other server is still to be sent |
 
 pub(crate) mod changes;
@@ -33,6 +34,7 @@ pub mod entry;
 pub(crate) mod figures;
 pub(crate) mod limits;
 mod link;
+mod returns;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -173,6 +175,11 @@ impl Recorder {
             self.links.values_mut().for_each(Link::greet);
             self.send_at = now;
         }
+    }
+
+    /// Notes popped elements that this node has returned, by keyspace. A later [`look`](Self::look) makes their event.
+    pub fn note_returned(&mut self, returned: BTreeMap<String, u64>) {
+        returned.into_iter().for_each(|(keyspace, elements)| self.witness.returns.add(keyspace, elements));
     }
 
     /// Whether a health check should begin now. [`judge`](Self::judge) takes its result.

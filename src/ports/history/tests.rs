@@ -2,11 +2,11 @@
 
 use super::entry::{Body, Event, Tone};
 use super::figures::REQUESTS;
-use super::limits::EVENTS_KEPT;
+use super::limits::{EVENTS_KEPT, RETURN_EVENTS_BURST, RETURN_EVENTS_EVERY_MS};
 use super::*;
 use crate::auth::native;
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, LostCopies, Member, MemberState};
+use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, LostCopies, LostPops, Member, MemberState};
 use gtstore_protocol::types::{DiskUuid, WallMs};
 use gtstore_protocol::wire::client::{ClientRequest, Request};
 
@@ -81,6 +81,17 @@ impl World {
     fn requests(&self, at: usize, step: Step, source: Source) -> Vec<f32> {
         let store = self.servers[at].store.lock();
         store.rows(Track::Series(step, source), 0..=u64::MAX).filter_map(|row| row.1.get(REQUESTS)).collect()
+    }
+
+    /// The events of a kind that the manager has, oldest first.
+    fn events(&self, kind: &str) -> Vec<Event> {
+        let store = self.servers[0].store.lock();
+        let of_kind = store.events(0..=u64::MAX).filter(|(_, event)| event.kind == kind);
+        Vec::from_iter(of_kind.map(|(_, event)| event.clone())).into_iter().rev().collect()
+    }
+
+    fn return_elements(&mut self, keyspace: &str, elements: u64) {
+        self.servers[1].note_returned([(keyspace.to_owned(), elements)].into());
     }
 
     fn intend(&mut self, user: &str, detail: &str) {
@@ -158,6 +169,48 @@ fn a_loss_that_is_accepted_before_the_history_has_seen_it_is_two_events() {
     texts.sort_unstable();
     let lost = "keyspace bank may have lost writes, and refuses the affected keys";
     assert_eq!(texts, [lost, "the loss in keyspace bank was accepted"]);
+}
+
+#[test]
+fn returned_elements_are_an_event_at_once_and_those_that_follow_share_one() {
+    let mut world = World::new(1);
+    world.return_elements("redis-0", 1);
+    world.run(2);
+    assert_eq!(world.events("pops").len(), 1);
+    for keyspace in ["redis-0", "jobs", "redis-0"] {
+        world.return_elements(keyspace, 3);
+        world.run(1);
+    }
+    world.run(60);
+    let told = Vec::from_iter(world.events("pops").into_iter().map(|event| [event.text, event.cause]));
+    let first = "1 popped element was returned to redis-0, because its client may not have got it";
+    let second =
+        "9 popped elements were returned to 2 keyspaces, because their clients may not have got them";
+    assert_eq!(told, [[first, ""], [second, "3 to jobs, 6 to redis-0"]]);
+}
+
+#[test]
+fn a_steady_flow_of_returned_elements_makes_few_events_which_count_them_all() {
+    let (mut world, seconds) = (World::new(1), RETURN_EVENTS_EVERY_MS / 1000);
+    for _ in 0..seconds {
+        world.return_elements("redis-0", 1);
+        world.run(1);
+    }
+    world.run(10);
+    let count = |event: &Event| event.text.split(' ').next().unwrap().parse::<u64>().unwrap();
+    let counts = Vec::from_iter(world.events("pops").iter().map(count));
+    assert_eq!((counts.len() as u64, counts.iter().sum()), (RETURN_EVENTS_BURST + 1, seconds));
+}
+
+#[test]
+fn a_change_of_what_becomes_of_lost_pops_is_an_event() {
+    let mut world = World::new(1);
+    let id = world.table.create_keyspace("jobs", KeyspaceSettings::strong(1, Durability::Os)).unwrap();
+    world.run(3);
+    world.table.epoch.0 += 1;
+    world.table.edit_keyspace(id, &Edit::LostPops(LostPops::Return)).unwrap();
+    world.run(3);
+    assert!(world.events("keyspace").last().unwrap().cause.ends_with("returns lost pops"));
 }
 
 #[test]

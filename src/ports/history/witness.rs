@@ -1,13 +1,15 @@
 //! Turns what a server sees into events, and finds the user behind a change.
 //!
 //! The acting manager records events for the whole cluster. A node records only its own start, the losses of writes
-//! after which it has continued to lead a shard, and what it sees while it has no manager.
+//! after which it has continued to lead a shard, the popped elements that it has returned, and what it sees while it
+//! has no manager.
 //!
 //! The server that allows a user's request tells the acting manager, which puts the user's name on the matching change
 //! of the table. So a change that fails makes no event.
 
 use super::changes::{self, Deed};
 use super::entry::{Body, Entry, Event, Intent, Tone};
+use super::returns::Returns;
 use super::{ServerState, Store};
 use crate::history::limits::{CHECK_MS, GRACE_MS, INTENT_WAIT_MS, INTENTS_MAX, SAME_EVENT_MS};
 use gtstore_admin::checkup::State;
@@ -39,6 +41,7 @@ pub(super) struct Witness {
     table: Option<Table>,
     /// The losses of writes for which an event has already been recorded.
     losses: BTreeMap<KeyspaceId, Instant>,
+    pub(super) returns: Returns,
     intents: Vec<(Instant, Intent)>,
     /// Changes that wait to be matched with a user's request, each with the time at which it was seen.
     deeds: Vec<((Instant, u64), Deed)>,
@@ -58,6 +61,7 @@ impl Witness {
             status: None,
             table: None,
             losses: BTreeMap::new(),
+            returns: Returns::new(now),
             intents: Vec::new(),
             deeds: Vec::new(),
             verdict: None,
@@ -96,6 +100,10 @@ impl Witness {
     ) -> Vec<Entry> {
         let entry = |at_ms, weight, event| Entry { at_ms, weight, body: Body::Event(Box::new(event)) };
         let own = self.start(server_state.post, store).into_iter().chain(self.of_losses(&server_state));
+        let own = own.chain(match server_state.post {
+            Post::Node(node) => self.returns.event(now, node),
+            Post::Acting | Post::Standby => None,
+        });
         let mut entries: Vec<_> = (time..).zip(own).map(|(at_ms, event)| entry(at_ms, 1, event)).collect();
         let weight = weight(&server_state);
         // Ignore stored events that are dated later than `until`. They were recorded while the clock was ahead, and are

@@ -3,6 +3,7 @@
 use super::{Context, Service};
 use crate::gateway;
 use crate::history::{PortCounts, SharedStore, Verdict};
+use std::collections::BTreeMap;
 
 impl Service {
     /// Gives HTTP the history to answer from.
@@ -18,6 +19,11 @@ impl Service {
     /// Takes the result of the health check that `check_health` has begun, if it has finished.
     pub fn take_verdict(&mut self) -> Option<Verdict> {
         self.gateway.as_mut()?.verdict.take()
+    }
+
+    /// Takes the counts of the popped elements that this node has returned since the last call, by keyspace.
+    pub fn take_returned(&mut self) -> BTreeMap<String, u64> {
+        self.redis.as_mut().map(|redis| redis.sessions.take_returned()).unwrap_or_default()
     }
 
     /// What the ports have served since the start. `native` comes from the shell, since native requests do not pass

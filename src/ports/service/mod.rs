@@ -201,8 +201,10 @@ impl Service {
             gateway.log_lines_dropped = log_lines_dropped;
             gateway.node_metrics = node.map(Node::metrics);
             gateway.watches = self.watches.count();
-            let port = self.redis.as_ref().filter(|redis| redis.sessions.is_listening());
-            gateway.redis_metrics = port.map(|redis| redis.sessions.metrics());
+            let metrics = self.redis.as_ref().map(|redis| redis.sessions.metrics());
+            gateway.returned_elements = metrics.as_ref().map(|metrics| metrics.returned);
+            let is_listening = self.redis.as_ref().is_some_and(|redis| redis.sessions.is_listening());
+            gateway.redis_metrics = metrics.filter(|_| is_listening);
         }
     }
 

@@ -129,6 +129,7 @@ impl Server {
             });
         }
         self.service.take_verdict().into_iter().for_each(|verdict| recorder.judge(verdict));
+        recorder.note_returned(self.service.take_returned());
         recorder.look(self.now, server_state);
         if recorder.wants_verdict(self.now.mono) {
             self.follow_certificate();

@@ -1,5 +1,6 @@
 //! What the sessions do, for people and monitors: counters, the slow log, and MONITOR's lines.
 
+use super::Sessions;
 use super::refusals::Refusals;
 use crate::redis::run::{DATABASES, Database};
 use bytes::Bytes;
@@ -51,7 +52,7 @@ pub struct Metrics {
     /// Popped elements that this node has had pushed back, because their clients may not have got them.
     pub returned: u64,
     /// The returned elements that are not yet in an event of the history, by keyspace.
-    pub(crate) returned_untold: BTreeMap<String, u64>,
+    pub(super) returned_untold: BTreeMap<String, u64>,
     /// How long the cluster took for jobs.
     pub times: Histogram,
 }
@@ -144,6 +145,13 @@ impl Metrics {
 
     pub(super) fn count_closed(&mut self, reason: &'static str, subscribers: u64) {
         *self.closed_subscribers.entry(reason).or_default() += subscribers;
+    }
+}
+
+impl Sessions {
+    /// Takes the counts of the elements that were returned since the last call, by keyspace.
+    pub(crate) fn take_returned(&mut self) -> BTreeMap<String, u64> {
+        std::mem::take(&mut self.shared.activity.metrics.returned_untold)
     }
 }
 
