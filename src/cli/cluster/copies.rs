@@ -2,7 +2,7 @@
 //!
 //! The servers carry the change out, so it goes on if this command ends. Repeating the command waits for it again.
 
-use super::keyspace::print_all;
+use super::keyspace::{Choice, print_all};
 use super::transfers;
 use crate::ask::{ask_each, ask_status};
 use crate::exit::{CommandResult, Exit, Failure};
@@ -14,7 +14,7 @@ use gtstore_admin::tally::Tally;
 use gtstore_admin::{survey, usage};
 use gtstore_client::{Error, ErrorKind, Store, Target};
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
-use gtstore_protocol::ring::{Durability, Edit, Keyspace, LimitsChoice, SettingsChoice, Table};
+use gtstore_protocol::ring::{Durability, Edit, Keyspace, SettingsChoice, Table};
 use gtstore_protocol::text::human_bytes;
 use gtstore_protocol::types::{KeyspaceId, NodeId};
 use gtstore_protocol::wire::StorageUse;
@@ -48,15 +48,14 @@ pub(super) fn change(
     store: &mut Store,
     names: &[&str],
     n: u8,
-    (choice, limits): (SettingsChoice, LimitsChoice),
+    choice: Choice,
     waits: bool,
 ) -> Result<Table, Failure> {
     await_moves(store)?;
     check_room(store, names, n)?;
-    let choice = SettingsChoice { n: Some(n), ..choice };
-    let has_begun = names.len() > 1 && begin_together(store, names, choice)?;
-    let begin =
-        |name: &&str| after_moves(store, |table| KeyspaceCall::set(table, name, choice)?.limited(limits));
+    let choice = Choice { settings: SettingsChoice { n: Some(n), ..choice.settings }, ..choice };
+    let has_begun = names.len() > 1 && begin_together(store, names, choice.settings)?;
+    let begin = |name: &&str| after_moves(store, |table| choice.set(table, name));
     let begun: Result<Vec<_>, _> = names.iter().map(begin).collect();
     if begun.is_err() && has_begun {
         say_it_goes_on();

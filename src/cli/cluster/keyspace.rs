@@ -12,36 +12,55 @@ use crate::{suggest, terminal};
 use gtstore_admin::json::json_keyspace;
 use gtstore_admin::survey::{self, Replies};
 use gtstore_admin::usage;
-use gtstore_client::{KeyspaceInfo, Store, Target};
+use gtstore_client::{Error, KeyspaceId, KeyspaceInfo, Store, Target};
 use gtstore_protocol::client::keyspaces::{KeyspaceCall, KeyspaceDetails};
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::ring::{
-    Edit, Keyspace, KeyspaceLimits, KeyspaceSettings, LimitsChoice, NameError, Placement, SettingsChoice,
-    Table,
+    Edit, Keyspace, KeyspaceLimits, KeyspaceSettings, Level, LimitsChoice, LostPops, NameError, Placement,
+    SettingsChoice, Table,
 };
 use gtstore_protocol::text::human_bytes;
 use serde_json::Value;
 use std::io::Write;
 
+/// What a command line says of a keyspace, except for its placement.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Choice {
+    pub(crate) settings: SettingsChoice,
+    pub(crate) limits: LimitsChoice,
+    pub(crate) lost_pops: Option<LostPops>,
+}
+
+impl Choice {
+    /// The call that gives an existing keyspace all that was chosen.
+    pub(super) fn set(self, table: Table, name: &str) -> Result<KeyspaceCall, Error> {
+        self.add_details(KeyspaceCall::set(table, name, self.settings)?)
+    }
+
+    fn add_details(self, call: KeyspaceCall) -> Result<KeyspaceCall, Error> {
+        call.limited(self.limits)?.with_lost_pops(self.lost_pops)
+    }
+}
+
 pub(crate) fn create(
     store: &mut Store,
     out: &mut Output<'_>,
     name: &str,
-    (choice, limits): (SettingsChoice, LimitsChoice),
+    choice: Choice,
     placement: Option<Placement>,
 ) -> CommandResult {
     let table = store.table(Target::Manager)?;
-    let usual = KeyspaceSettings::majority(choice.n.unwrap_or(table.usual_n()));
-    let settings = SettingsChoice { strong: false, ..choice }.over(usual);
+    let usual = KeyspaceSettings::majority(choice.settings.n.unwrap_or(table.usual_n()));
+    let settings = SettingsChoice { strong: false, ..choice.settings }.over(usual);
     check(name, &settings, table.n)?;
-    check_existing(&table, name, (&settings, choice.strong))?;
+    check_existing(&table, name, (&settings, choice.settings.strong))?;
     let present =
         table.keyspace(name).map(|(id, _)| table.next_placement(id).unwrap_or(table.placement_of(id)));
     if let Some((present, _)) = present.zip(placement).filter(|(present, asked)| present != asked) {
         let text = format!("keyspace {name:?} exists, and is {present}; see 'keyspace set --placement'");
         return Err(Failure::new(Exit::Conflict, text));
     }
-    let call = KeyspaceCall::create(table, name, choice.over(usual))?.limited(limits)?;
+    let call = choice.add_details(KeyspaceCall::create(table, name, choice.settings.over(usual))?)?;
     let Some(placement @ Placement::Together) = placement else { return carry_out(store, out, call) };
     store.keyspace_call(call)?;
     place(store, out, name, placement, true).map_err(|failure| {
@@ -68,15 +87,15 @@ pub(crate) fn set(
     store: &mut Store,
     out: &mut Output<'_>,
     name: &str,
-    (choice, limits): (SettingsChoice, LimitsChoice),
+    choice: Choice,
     waits: bool,
 ) -> CommandResult {
     let (table, before) = find(store, name)?;
-    check(name, &SettingsChoice { strong: false, ..choice }.over(before), REPLICAS_MAX as u8)?;
-    let Some(n) = choice.n.filter(|&n| n != before.n) else {
-        return carry_out(store, out, KeyspaceCall::set(table, name, choice)?.limited(limits)?);
+    check(name, &SettingsChoice { strong: false, ..choice.settings }.over(before), REPLICAS_MAX as u8)?;
+    let Some(n) = choice.settings.n.filter(|&n| n != before.n) else {
+        return carry_out(store, out, choice.set(table, name)?);
     };
-    let table = copies::change(store, &[name], n, (choice, limits), waits)?;
+    let table = copies::change(store, &[name], n, choice, waits)?;
     let keyspace = KeyspaceInfo::named(&table, name)?;
     print(out, &keyspace, KeyspaceDetails::of(&table, keyspace.id))?;
     copies::note_differences(&table);
@@ -117,10 +136,11 @@ fn carry_out(store: &mut Store, out: &mut Output<'_>, call: KeyspaceCall) -> Com
 }
 
 fn print(out: &mut Output<'_>, keyspace: &KeyspaceInfo, details: KeyspaceDetails) -> CommandResult {
-    let KeyspaceDetails { limits, placement, next_n, next_placement, .. } = details;
+    let KeyspaceDetails { limits, placement, lost_pops, next_n, next_placement } = details;
     let KeyspaceInfo { id, name, settings, .. } = keyspace;
     let mut words = settings_words(settings, id.is_strong()).to_vec();
     words.extend((placement == Placement::Together).then(|| placement.to_string()));
+    words.extend((lost_pops == LostPops::Return).then(|| "returns lost pops".to_owned()));
     words.extend((limits != KeyspaceLimits::DEFAULT).then(|| limits.to_string()));
     words.extend(next_n.map(|n| format!("changing to n {n}")));
     words.extend(next_placement.map(|next| format!("changing to {next}")));
@@ -191,7 +211,7 @@ pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
 
 pub(super) fn print_all(store: &mut Store, out: &mut Output<'_>, table: &Table) -> CommandResult {
     let keyspaces = table.keyspaces.iter().map(|(&id, keyspace)| (id, keyspace, table.limits_of(id)));
-    // Plain output has no sizes or placements, because scripts count its columns.
+    // Plain output has no sizes, placements or lost pops, because scripts count its columns.
     let has_sizes = out.format != Format::Plain;
     let roster = has_sizes.then(|| ask_status(store)).transpose()?.map(|status| usage::roster(&status));
     let used = roster.map_or_else(Replies::new, |roster| ask_each(store, &roster, |_| survey::storage_use()));
@@ -207,6 +227,8 @@ pub(super) fn print_all(store: &mut Store, out: &mut Output<'_>, table: &Table) 
     // The columns of limits are shown only if some keyspace has limits.
     let columns = if table.limits.is_empty() { 6 } else { titles.len() };
     let has_placements = has_sizes && !table.homes.is_empty();
+    let has_lost_pops =
+        has_sizes && (!table.returning.is_empty() || dropping_databases(table).next().is_some());
     let size = |bytes: u64| match bytes {
         0 => "-".to_owned(),
         _ if out.format == Format::Table => human_bytes(bytes),
@@ -230,9 +252,20 @@ pub(super) fn print_all(store: &mut Store, out: &mut Output<'_>, table: &Table) 
             Some(next) => format!("{} -> {next}", table.placement_of(id)),
             None => table.placement_of(id).to_string(),
         }));
+        row.extend(has_lost_pops.then(|| cell(id.is_strong().then(|| table.lost_pops_of(id)))));
         row
     });
     let rows = rows.collect();
-    let last = &["Keys", "Data", "Placement"][..2 + usize::from(has_placements)];
-    out.rows(&[&titles[..columns], last].concat(), &[1, 2, 3, columns, columns + 1], rows)
+    let mut titles = [&titles[..columns], &["Keys", "Data"]].concat();
+    titles.extend(
+        has_placements.then_some("Placement").into_iter().chain(has_lost_pops.then_some("Lost pops")),
+    );
+    out.rows(&titles, &[1, 2, 3, columns, columns + 1], rows)
+}
+
+/// The names of the numbered Redis databases that drop lost pops, although the cluster's level lets them return them.
+pub(super) fn dropping_databases(table: &Table) -> impl Iterator<Item = &str> {
+    let drops = |id: KeyspaceId| table.level >= Level::TWELVE && id.is_strong() && !table.returns_pops(id);
+    let dropping = table.keyspaces.iter().filter(move |&(&id, _)| drops(id));
+    dropping.map(|(_, keyspace)| keyspace.name.as_str()).filter(|name| Keyspace::is_database_name(name))
 }

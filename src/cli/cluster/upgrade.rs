@@ -2,6 +2,7 @@
 //! compatibility level, which turns on the newer formats.
 
 use super::driver::{Driver, label};
+use super::keyspace::dropping_databases;
 use crate::ask::ask_labels;
 use crate::direct::Endpoint;
 use crate::exit::{CommandResult, Exit, Failure, warn};
@@ -9,10 +10,11 @@ use crate::interrupt;
 use crate::output::{Output, cell, table};
 use gtstore_admin::names::Names;
 use gtstore_admin::upgrade::{self, NextStep, Row, Surveying, Unfinished, Upgrade};
-use gtstore_client::Store;
+use gtstore_client::{Store, Target};
 use gtstore_protocol::limits::cli::PROBE_EVERY;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::wire::client::v1;
+use gtstore_server::console::say;
 use std::time::{Duration, Instant};
 
 /// How long the other servers may take to learn a new compatibility level that the manager has stored.
@@ -56,7 +58,22 @@ pub(crate) fn finish(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
     let (level, json) = (finished.level, finished.json());
     await_level(store, &mut driver, finished.servers, level)?;
     let when = if finished.is_raised { "now" } else { "already" };
-    out.report(&format!("OK, the cluster is at level {level} {when}\n"), &[vec![level.to_string()]], json)
+    out.report(&format!("OK, the cluster is at level {level} {when}\n"), &[vec![level.to_string()]], json)?;
+    note_lost_pops(store);
+    Ok(())
+}
+
+/// Names the Redis databases that still drop lost pops. The upgrade has succeeded, so a missing table is no error.
+fn note_lost_pops(store: &mut Store) {
+    let Ok(table) = store.table(Target::Manager) else { return };
+    let command = |name| format!("\n  gtstore keyspace set {name} --lost-pops return");
+    let commands: String = dropping_databases(&table).map(command).collect();
+    if !commands.is_empty() {
+        say(format_args!(
+            "note: these Redis databases lose a popped job if its node fails before it replies. To have such jobs \
+             returned, so that they may come twice instead, run:{commands}"
+        ));
+    }
 }
 
 /// Waits until the servers that answer are at the level, and warns of those that are still behind after the timeout.

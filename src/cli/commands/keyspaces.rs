@@ -2,11 +2,12 @@
 
 use super::{N, Opt, R, Spec, W, YES, flag, value};
 use crate::arguments::Arguments;
-use crate::cluster::{keyspace, loss};
+use crate::cluster::keyspace::{self, Choice};
+use crate::cluster::loss;
 use crate::execute::Command;
 use crate::exit::Failure;
 use gtstore_protocol::limits::REPLICAS_MAX;
-use gtstore_protocol::ring::{Durability, LimitsChoice, Placement, SettingsChoice};
+use gtstore_protocol::ring::{Durability, LimitsChoice, LostPops, Placement, SettingsChoice};
 use gtstore_protocol::types::Epoch;
 
 /// The options of `keyspace create`, which are all options of `keyspace set` except the last.
@@ -21,6 +22,7 @@ const CHANGES: &[Opt] = &[
     value("max-bytes"),
     value("when-full"),
     value("max-value-bytes"),
+    value("lost-pops"),
     value("placement"),
     flag("no-wait"),
 ];
@@ -45,7 +47,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     Spec {
         name: "keyspace set",
         usage: "NAME",
-        summary: "change its N, R, W, durability, placement or limits",
+        summary: "change its N, R, W, durability, limits and more",
         options: CHANGES,
         parse: set,
         help: KEYSPACE_HELP,
@@ -89,38 +91,45 @@ fn accept_loss(given: &Arguments<'_>) -> Result<Command, Failure> {
 }
 
 fn create(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let ([name], choice, limits) = (given.exactly()?, choice(given)?, limits(given)?);
-    if choice.strong && choice.durability == Some(Durability::Memory) {
+    let ([name], choice) = (given.exactly()?, choice(given)?);
+    let SettingsChoice { strong, durability, .. } = choice.settings;
+    if strong && durability == Some(Durability::Memory) {
         return Err(Failure::usage_of(
             "keyspace",
             "a strong keyspace needs the disk: --durability sync or os",
         ));
     }
     let placement = placement(given)?;
-    if placement == Some(Placement::Together) && !choice.strong {
+    if placement == Some(Placement::Together) && !strong {
         return Err(Failure::usage_of(
             "keyspace",
             "only a strong keyspace can be kept together: add --strong",
         ));
     }
-    Ok(Command::change(move |store, out| keyspace::create(store, out, &name, (choice, limits), placement)))
+    if choice.lost_pops == Some(LostPops::Return) && !strong {
+        return Err(Failure::usage_of(
+            "keyspace",
+            "only a strong keyspace can return lost pops: add --strong",
+        ));
+    }
+    Ok(Command::change(move |store, out| keyspace::create(store, out, &name, choice, placement)))
 }
 
 fn set(given: &Arguments<'_>) -> Result<Command, Failure> {
-    let ([name], choice, limits) = (given.exactly()?, choice(given)?, limits(given)?);
+    let ([name], choice) = (given.exactly()?, choice(given)?);
     given.within("n", "copies", REPLICAS_MAX as u8)?;
     let waits = !given.has("no-wait");
-    match (placement(given)?, (choice, limits) != Default::default()) {
+    match (placement(given)?, choice != Choice::default()) {
         (None, true) => {
-            Ok(Command::change(move |store, out| keyspace::set(store, out, &name, (choice, limits), waits)))
+            Ok(Command::change(move |store, out| keyspace::set(store, out, &name, choice, waits)))
         }
         (Some(placement), false) => {
             Ok(Command::change(move |store, out| keyspace::place(store, out, &name, placement, waits)))
         }
         (Some(_), true) => Err(Failure::usage_of("keyspace", "change the placement in a command of its own")),
         (None, false) => {
-            let text =
-                "say what to change: --n, --r, --w, --durability, --placement or a limit such as --max-bytes";
+            let text = "say what to change: --n, --r, --w, --durability, --placement, --lost-pops or a limit such as \
+                        --max-bytes";
             Err(Failure::usage_of("keyspace", text))
         }
     }
@@ -130,8 +139,16 @@ fn placement(given: &Arguments<'_>) -> Result<Option<Placement>, Failure> {
     given.value("placement", "together or spread")
 }
 
+fn choice(given: &Arguments<'_>) -> Result<Choice, Failure> {
+    Ok(Choice {
+        settings: settings(given)?,
+        limits: limits(given)?,
+        lost_pops: given.value("lost-pops", "return or drop")?,
+    })
+}
+
 /// R and W are checked against N later, since N comes from the cluster.
-fn choice(given: &Arguments<'_>) -> Result<SettingsChoice, Failure> {
+fn settings(given: &Arguments<'_>) -> Result<SettingsChoice, Failure> {
     let strong = given.has("strong");
     if strong && ["r", "w", "conflict"].into_iter().any(|option| given.has(option)) {
         let text =
@@ -160,11 +177,13 @@ const KEYSPACE_HELP: &str = "\
 gtstore keyspace create NAME [--n N --r R --w W --conflict lww|siblings
                               --durability sync|os|memory] [LIMITS]
 gtstore keyspace create NAME --strong [--n N --durability sync|os
-                                       --placement together|spread] [LIMITS]
+                                       --placement together|spread
+                                       --lost-pops return|drop] [LIMITS]
 gtstore keyspace list
 gtstore keyspace set NAME [--r R --w W --durability sync|os] [LIMITS]
 gtstore keyspace set NAME --n N [--r R --w W] [--no-wait]
 gtstore keyspace set NAME --placement together|spread [--no-wait]
+gtstore keyspace set NAME --lost-pops return|drop
 gtstore keyspace rename NAME NEW
 gtstore keyspace delete NAME [--yes]
 
@@ -181,6 +200,11 @@ A strong keyspace that is together has all its keys on one set of N nodes, so th
 several keys take one round. One that is spread can use all nodes. Redis databases are together,
 and other keyspaces spread, unless you choose otherwise. 'set --placement' moves the keys while
 they are served, and needs all nodes. 'gtstore cluster cancel' calls it off.
+
+A pop is lost if it has taken an element from a list or sorted set, and its reply may not have
+reached the client, as when a node fails. With '--lost-pops return' the element goes back, and
+may come twice. With 'drop' it is gone. New Redis databases (redis-0 to redis-15) have 'return',
+and other keyspaces 'drop'. 'return' needs a strong keyspace, and a cluster at level 12.
 
 LIMITS:
   --max-bytes SIZE          bound on one copy of its keys and values, such as 2GiB; 0 for none
@@ -226,7 +250,7 @@ mod tests {
 
     #[test]
     fn settings_are_read_with_one_dash_or_two() {
-        let new = read("keyspace create c --n 3 --r=2 -w 1 --conflict siblings --durability os", choice);
+        let new = read("keyspace create c --n 3 --r=2 -w 1 --conflict siblings --durability os", settings);
         assert_eq!((new.n, new.r, new.w), (Some(3), Some(2), Some(1)));
         assert_eq!((new.conflict, new.durability), (Some(Conflict::Siblings), Some(Durability::Os)));
     }

@@ -77,7 +77,8 @@ old level, so any server may step back to the old program until the upgrade is f
 
   --wait TIME   wait up to this long until a step may be taken, as in 90s or 10m
   --finish      raise the level, which turns the new features on. Every node must be connected
-                and upgraded. It cannot be undone: old programs then refuse the data directories
+                and upgraded. It cannot be undone: old programs then refuse the data directories.
+                It names the Redis databases that do not return lost pops, as new ones do
 
 Exit codes: 7 no step may be taken at the end of --wait; 6 the finish is refused, and nothing
 was changed; 5 it may have been done: run it again; 4 the manager does not answer.

@@ -31,7 +31,7 @@ use gtstore_protocol::client::{Call, Item};
 use gtstore_protocol::limits::REQUEST_TTL_MS;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::Placement;
-use gtstore_protocol::ring::{KeyspaceLimits, LimitsChoice, Table};
+use gtstore_protocol::ring::{KeyspaceLimits, Level, LimitsChoice, LostPops, Table};
 use gtstore_protocol::types::KeyspaceId;
 use metrics::Metrics;
 use signal_hook::consts::SIGTERM;
@@ -125,15 +125,17 @@ fn prepare(
     }
     if there.keyspace(copy).is_none() {
         let settings = fitted(id, keyspace.settings, there.n);
-        create(target, Item::new(copy, "?"), settings, limits_of_copy(&table, id)).map_err(at_target)?;
+        // A promoted copy should lose no more jobs than its source. Otherwise it gets the default for its name.
+        let lost_pops = (table.returns_pops(id) && there.level >= Level::TWELVE).then_some(LostPops::Return);
+        create(target, Item::new(copy, "?"), settings, (limits_of_copy(&table, id), lost_pops))
+            .map_err(at_target)?;
         if table.placement_of(id) == Placement::Together {
             gather_new(target, copy, copy)?;
         }
     }
     if there.keyspace(RECORDS).is_none() {
         let settings = KeyspaceSettings::strong(there.usual_n(), Durability::Sync);
-        create(target, Item::new(RECORDS, copy.clone()), settings, LimitsChoice::default())
-            .map_err(at_target)?;
+        create(target, Item::new(RECORDS, copy.clone()), settings, Default::default()).map_err(at_target)?;
     }
     Ok(())
 }
@@ -143,10 +145,10 @@ fn create(
     store: &mut Store,
     item: Item,
     settings: KeyspaceSettings,
-    limits: LimitsChoice,
+    (limits, lost_pops): (LimitsChoice, Option<LostPops>),
 ) -> Result<(), Error> {
     let call = KeyspaceCall::create(store.table(Target::Manager)?, &item.keyspace, settings)?;
-    store.keyspace_call(call.limited(limits)?)?;
+    store.keyspace_call(call.limited(limits)?.with_lost_pops(lost_pops)?)?;
     let (get, until) = (Call::Get { item }, clock::mono().after_ms(LEASE_MS.into()));
     while store.call(get.clone()).is_err_and(|error| error.reason == Some(Reason::UnknownKeyspace))
         && clock::mono() < until

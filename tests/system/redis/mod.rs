@@ -1,7 +1,7 @@
 //! The Redis protocol, spoken to real processes.
 
 mod blocking;
-mod bounds;
+pub mod bounds;
 pub mod client;
 mod connections;
 mod databases;
@@ -12,6 +12,7 @@ pub mod files;
 mod flush;
 mod full_disk;
 mod large;
+mod lost_pops;
 mod memory;
 mod moving;
 mod notifications;

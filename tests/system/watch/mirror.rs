@@ -5,6 +5,7 @@ use crate::common::cluster::Cluster;
 use crate::common::process::Process;
 use crate::common::{PATIENCE, retry_unapplied, wait_until};
 use crate::http::client::Http;
+use crate::redis::bounds::keyspace;
 use crate::redis::client::{Client, Value};
 use gtstore::client::{Conflict, Durability};
 use std::time::Duration;
@@ -80,6 +81,14 @@ fn a_string_over_the_usual_limit_arrives() {
     wait_until("the raised limit", || (redis.ask("SETRANGE long 8999999 x") == "9000000").then_some(()));
     mirror(&source, &target, &["-k", "redis-0"]).logged.after("caught up");
     assert_eq!(Client::of(&mut target.nodes[0]).ask("STRLEN long"), "9000000");
+}
+
+#[test]
+fn a_new_copy_returns_lost_pops_if_its_source_does() {
+    let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    keyspace(&source, "create jobs --strong --lost-pops return");
+    mirror(&source, &target, &["-k", "jobs"]).logged.after("caught up");
+    assert!(keyspace(&target, "create jobs --strong").contains("returns lost pops"));
 }
 
 #[test]

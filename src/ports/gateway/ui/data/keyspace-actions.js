@@ -22,10 +22,13 @@ const DURABILITIES = {
   memory: "memory: lost at a restart",
 };
 const WHEN_FULL = { refuse: "refuse writes", evict: "evict unused keys" };
+const LOST_POPS = { return: "return: may come twice", drop: "drop: may be lost" };
+/** The default for a new keyspace depends on its name, so the form leaves it to the server. */
+const NEW_LOST_POPS = { "": "return in redis-N, else drop", ...LOST_POPS };
 /** @type {Settings} */
 const LABELS = {
   n: "Copies (N)", r: "Read quorum (R)", w: "Write quorum (W)", durability: "Durability",
-  max_bytes: "Size limit", when_full: "When full", max_value_bytes: "Longest Redis value",
+  max_bytes: "Size limit", when_full: "When full", max_value_bytes: "Longest Redis value", lost_pops: "Lost pops",
 };
 
 /** Browsers take `.` and `..` out of a path, so those names are left to the command line. */
@@ -52,14 +55,15 @@ function settingsForm(old) {
   const [n, r, w] = ["n", "r", "w"].map(copies);
   const bound = el("input", { ...VERBATIM, name: "max_bytes", placeholder: "none, or as 2GiB" });
   const longest = el("input", { ...VERBATIM, name: "max_value_bytes", placeholder: "8MiB", required: Boolean(old) });
-  const rows = [[n, r, w], [durability], [bound, whenFull], [longest]];
+  const lostPops = el("select", { name: "lost_pops" }, optionsOf(Object.entries(old ? LOST_POPS : NEW_LOST_POPS)));
+  const rows = [[n, r, w], [durability], [bound, whenFull], [longest, lostPops]];
   const nodes = rows.map((row) => el("div.settings-row", null, row.map((it) => field(LABELS[it.name], it))));
 
   const useMajorities = () => (r.value = w.value = String(Math.floor(Number(n.value) / 2) + 1));
   function fitKind() {
     const isStrong = kind.value === "strong";
     r.disabled = w.disabled = isStrong;
-    nodes[3].hidden = longest.disabled = !isStrong;
+    nodes[3].hidden = longest.disabled = lostPops.disabled = !isStrong;
     durability.options[2].disabled = isStrong || Boolean(old);
     if (isStrong && durability.value === "memory") durability.value = "sync";
     if (isStrong) useMajorities();
@@ -68,7 +72,7 @@ function settingsForm(old) {
   useMajorities();
   if (old) {
     [kind.value, r.value, w.value] = [old.strong ? "strong" : old.conflict, String(old.r), String(old.w)];
-    [durability.value, whenFull.value] = [old.durability, old.when_full];
+    [durability.value, whenFull.value, lostPops.value] = [old.durability, old.when_full, old.lost_pops ?? "drop"];
     [bound.value, longest.value] = [old.max_bytes, old.max_value_bytes].map(exactSize);
     [kind.disabled, durability.disabled] = [true, old.durability === "memory"];
   }

@@ -52,9 +52,11 @@ function load({ name }) {
   return `${rate(known.topKeys.keyspaces.find((it) => it.name === name)?.requests_per_s ?? 0)}/s`;
 }
 
-/** @param {Keyspace} it */
-const kindOf = (it) =>
-  el("small", null, `${it.strong ? "strong" : `eventual, ${it.conflict}`}, durability ${it.durability}`);
+/** @param {Keyspace} keyspace */
+function kindOf({ strong, conflict, durability, lost_pops: lostPops }) {
+  const pops = lostPops === "return" ? ", returns lost pops" : "";
+  return el("small", null, `${strong ? "strong" : `eventual, ${conflict}`}, durability ${durability}${pops}`);
+}
 
 /** @param {Sized} keyspace @param {number} total */
 function share(keyspace, total) {
