@@ -7,7 +7,7 @@
 # DIR has the programs of the previous release. Four nodes serve a bank and a watcher (both with the old client
 # library), two Redis queues (one through Sentinel, as soon as a node offers it), and --rate eventual requests a second,
 # while sectors with --keys keys move. Each restart is followed by --seconds of rest. After the finish the cluster gets
-# --managers managers.
+# --managers managers, and the queues' database is set to return lost pops.
 # With --containers each server is a container, whose image is replaced.
 # Exits with 1 if anything is lost, a request fails after its client's own retry, or the old programs refuse a
 # directory before the finish or accept one after it. Needs a release build and python3, and for containers Docker.
@@ -149,6 +149,13 @@ add_managers() {
   echo "$mode: the cluster has $managers managers"
 }
 
+# The table then has a field of level 12, which the old clients must not be sent.
+return_lost_pops() {
+  gtstore keyspace set redis-0 --lost-pops return >/dev/null
+  "$old/gtstore" keyspace list >"$dir/check" 2>&1 || fail "the old program cannot read the table: $(cat "$dir/check")"
+  echo "$mode: redis-0 returns lost pops"
+}
+
 expect_refusal() {
   stop TERM "${pid[node1]}"
   timeout 10 "$old/gtstore-storage" --listen 127.0.0.1:0 --manager "$GTSTORE_MANAGER" --data-dir "$dir/node1" \
@@ -175,6 +182,7 @@ for mode in ${modes//,/ }; do
   keep_moving
   gtstore cluster upgrade --finish -o json >"$dir/finished"
   echo "$mode: finished at level $(field level <"$dir/finished")"
+  return_lost_pops
   [ "$managers" = 1 ] || add_managers
   next_step >/dev/null
   [ "$(field raised <"$dir/finished")" = False ] || expect_refusal

@@ -1,4 +1,4 @@
-//! The encoding of what levels 10 to 12 add to the table: three wrappers that clients get too, and one only for servers.
+//! The encoding of what levels 10 to 12 add to the table: three wrappers that clients get too, and one for servers.
 //!
 //! ```text
 //! servers' wrapper ( revisions ( level 12 ( states ( shared wrapper ( limits ( table ) ) ) ) ) )

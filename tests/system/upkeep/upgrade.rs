@@ -42,8 +42,8 @@ fn an_upgrade_is_finished_only_with_every_node_and_then_shuts_old_programs_out()
     assert_eq!(refused.status.code(), Some(6));
     let reason = "is not connected to the manager";
     assert!(complaint(refused).contains(reason));
-    let refused =
-        crate::http::http(&mut cluster.manager).ask("POST", "/v1/cluster/upgrade?level=11", "", b"");
+    let target = format!("/v1/cluster/upgrade?level={}", Level::NEWEST);
+    let refused = crate::http::http(&mut cluster.manager).ask("POST", &target, "", b"");
     assert!(refused.status == 409 && refused.text().contains(reason), "{}", refused.text());
     cluster.start_all();
     assert_eq!(json(&cluster, "cluster upgrade --wait 1m")["step"], "finish");
@@ -62,7 +62,8 @@ fn an_upgrade_is_finished_only_with_every_node_and_then_shuts_old_programs_out()
     };
     let mut early = old_links();
     early.iter_mut().for_each(Client::await_welcome);
-    assert_eq!(printed(run(&cluster, "cluster upgrade --finish")), "OK, the cluster is at level 11 now");
+    let finished = format!("OK, the cluster is at level {} now", Level::NEWEST);
+    assert_eq!(printed(run(&cluster, "cluster upgrade --finish")), finished);
     early.iter_mut().for_each(|link| assert_ne!(link.next().unwrap_err(), "no answer"));
     old_links()
         .iter_mut()
@@ -79,7 +80,7 @@ fn an_upgrade_is_finished_only_with_every_node_and_then_shuts_old_programs_out()
     assert_eq!(stored(&cluster.nodes[0]), [Level::NEWEST; 2]);
     assert_eq!(printed(run(&cluster, "-k bank get ann")), "30");
     let status = json(&cluster, "status");
-    assert_eq!(status["level"], 11);
+    assert_eq!(status["level"], Level::NEWEST.0);
     assert_eq!([&status["manager_version"], &status["nodes"][2]["version"]], [env!("CARGO_PKG_VERSION"); 2]);
 }
 
@@ -104,7 +105,7 @@ fn every_manager_is_found_through_any_server() {
     // The first one still relays requests.
     printed(run(&cluster, &format!("cluster managers {second}")));
     assert_eq!(found(&first), [second].into());
-    assert_eq!(json(&cluster, "cluster upgrade --finish")["level"], 11);
+    assert_eq!(json(&cluster, "cluster upgrade --finish")["level"], Level::NEWEST.0);
 
     others.iter_mut().chain([&mut cluster.manager]).for_each(Server::kill);
     let alone = printed(gtstore(&[], &["-m", &cluster.nodes[0].addr(), "cluster", "upgrade"], ""));
