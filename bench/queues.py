@@ -1,47 +1,52 @@
 """The Python libraries of the benchmarks of job queues. A job notes its run in the file $RUNS.
 
-They use the server at $REDIS_URL, or the master that the sentinels of $SENTINELS name (HOST:PORT,...).
+They use the server at $REDIS_URL, or the master that the sentinels of $SENTINELS name (HOST:PORT,...). Where that
+variable is set, even to nothing, they have timeouts and the manual's other settings for a failover.
 
   queues.py LIBRARY add FROM TO          adds the jobs with these numbers, one at a time
-  queues.py LIBRARY offer FROM TO RATE   adds RATE of them a second, and repeats each until it is acknowledged
+  queues.py LIBRARY feed FILE            keeps the queue filled, and notes each acknowledged batch as FROM TO
   queues.py bullmq delay FROM TO         adds them as delayed jobs, which are due at once
-  queues.py LIBRARY work                 runs the workers
+  queues.py LIBRARY work                 runs $WORKERS workers, or 8; processes side by side need a $WORKER_NAME each
   queues.py LIBRARY left                 prints the numbers of the jobs that wait, run or have failed
 """
 
 import asyncio
 import base64
+import itertools
 import json
 import multiprocessing
 import os
 import sys
 import time
-from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from importlib import import_module
 from typing import Any
 
 SENTINELS = [address for address in os.environ.get("SENTINELS", "").split(",") if address]
 URL = ";".join(f"sentinel://{address}" for address in SENTINELS) or os.environ["REDIS_URL"]
 MASTER = "mymaster"
-# Seconds after which a client of sentinels gives up on a node that hangs.
-TIMEOUT = 3
-WORKERS = 8
+EXPECTS_FAULTS = "SENTINELS" in os.environ
+# Seconds after which such a client gives up on a node that hangs.
+TIMEOUT = 2
+WORKERS, WORKER_NAME = int(os.environ.get("WORKERS", "8")), os.environ.get("WORKER_NAME", "workers")
+# Workers always find a job while the queue is kept this long.
+BACKLOG, BATCH = 1000, 100
 # With the library's own fields, a job has a few hundred bytes by default.
 PAYLOAD = "x" * int(os.environ.get("PAYLOAD_BYTES", "100"))
 
 
-def note(number: int, payload: str) -> None:
+def note(number: int, payload: str, is_restored: bool = False) -> None:
     if payload != PAYLOAD:
         raise ValueError(f"job {number} is damaged")
     with open(os.environ["RUNS"], "a") as runs:
-        runs.write(f"{number} {time.time()}\n")
+        runs.write(f"{number} {time.time()}{' restored' * is_restored}\n")
 
 
 def connect(package: str = "redis", **options: Any) -> Any:
     """A client of redis-py, from its blocking package or from `redis.asyncio`."""
     if not SENTINELS:
-        return import_module(package).Redis.from_url(URL, **options)
+        timeouts = {"socket_timeout": TIMEOUT} if EXPECTS_FAULTS else {}
+        return import_module(package).Redis.from_url(URL, **timeouts, **options)
     addresses = [(host, int(port)) for host, port in (address.split(":") for address in SENTINELS)]
     return import_module(package).Sentinel(addresses, socket_timeout=TIMEOUT).master_for(MASTER, **options)
 
@@ -49,29 +54,54 @@ def connect(package: str = "redis", **options: Any) -> Any:
 class Celery:
     """One worker with a pool of processes, and no result backend."""
 
+    KEY = "celery"
+
     def __init__(self) -> None:
         self.app = import_module("celery").Celery(broker=URL)
-        if SENTINELS:
-            timeouts = {"socket_timeout": TIMEOUT, "health_check_interval": TIMEOUT}
-            self.app.conf.broker_transport_options = {"master_name": MASTER, **timeouts}
-        self.task = self.app.task(note, name="note")
+        if EXPECTS_FAULTS:
+            self.app.conf.broker_transport_options = {
+                "master_name": MASTER,
+                "socket_timeout": TIMEOUT,
+                "sentinel_kwargs": {"socket_timeout": 0.5},
+                "health_check_interval": 2,
+                "unacked_restore_interval": 1,
+                "unacked_restore_throttle": 1,
+                # After a lost connection, a worker watches this key to restore its jobs. If busy workers shared it,
+                # that could fail over and over for a minute.
+                "unacked_key": f"unacked:{WORKER_NAME}",
+                "unacked_index_key": f"unacked_index:{WORKER_NAME}",
+            }
+            self.app.conf.broker_channel_error_retry = True
+
+        def run(task: Any, number: int, payload: str) -> None:
+            note(number, payload, is_restored=bool(task.request.delivery_info["redelivered"]))
+
+        self.task = self.app.task(run, name="note", bind=True)
 
     def add(self, numbers: Iterable[int]) -> None:
         for number in numbers:
             self.task.delay(number, PAYLOAD)
 
+    def add_batch(self, numbers: range) -> None:
+        # A batch that the producer sent twice would count as repeated by the store.
+        with self.app.producer_or_acquire() as producer, producer.batch(len(numbers)):
+            for number in numbers:
+                self.task.apply_async((number, PAYLOAD), producer=producer, retry=False)
+
     def work(self) -> None:
-        self.app.worker_main(["worker", f"--concurrency={WORKERS}", "--without-mingle"])
+        self.app.worker_main(["worker", f"--concurrency={WORKERS}", "--without-mingle", f"--hostname={WORKER_NAME}"])
 
     def left(self) -> list[int]:
         redis = connect()
         waiting = [json.loads(text) for text in redis.lrange("celery", 0, -1)]
-        taken = [json.loads(text)[0] for text in redis.hvals("unacked")]
+        taken = [json.loads(text)[0] for key in ["unacked", *redis.keys("unacked:*")] for text in redis.hvals(key)]
         return [json.loads(base64.b64decode(message["body"]))[0][0] for message in waiting + taken]
 
 
 class Rq:
     """Processes that do not fork for each job. Results are kept, as by default."""
+
+    KEY = "rq:queue:default"
 
     def __init__(self) -> None:
         self.rq = import_module("rq")
@@ -88,7 +118,7 @@ class Rq:
     def supervise(self) -> None:
         # A worker logs any error of the server, and ends.
         # Its timeout is 5 seconds less than `worker_ttl`, and at least 11.
-        options = {"worker_ttl": 16} if SENTINELS else {}
+        options = {"worker_ttl": 16} if EXPECTS_FAULTS else {}
         while True:
             try:
                 worker = self.rq.SimpleWorker([self.queue], connection=self.queue.connection, **options)
@@ -106,11 +136,13 @@ class Rq:
 class BullMq:
     """Workers with their own connections in one process. Completed jobs are kept, as by default."""
 
+    KEY = "bull:default:wait"
+
     def __init__(self) -> None:
         self.bullmq = import_module("bullmq")
 
     def options(self) -> dict[str, Any]:
-        return {"connection": connect("redis.asyncio", decode_responses=True) if SENTINELS else URL}
+        return {"connection": connect("redis.asyncio", decode_responses=True) if EXPECTS_FAULTS else URL}
 
     def add(self, numbers: Iterable[int]) -> None:
         async def add_all() -> None:
@@ -151,24 +183,22 @@ class BullMq:
         return [json.loads(redis.hget(f"bull:default:{name}", "data"))["number"] for name in names]
 
 
-def offer(library: Celery | Rq | BullMq, numbers: range, rate: float) -> None:
-    """Adds jobs at a rate. After an error it goes on with the job that has failed."""
-    pending = deque(numbers)
-
-    def paced() -> Iterator[int]:
-        while pending:
-            due = time.monotonic() + 1 / rate
-            yield pending[0]
-            pending.popleft()
-            time.sleep(max(0, due - time.monotonic()))
-
-    errors = import_module("redis").RedisError, import_module("kombu.exceptions").OperationalError
-    while pending:
-        try:
-            library.add(paced())
-        except errors as error:
-            print(f"error: {error!r}", file=sys.stderr)
-            time.sleep(0.1)
+def feed(library: Celery | Rq | BullMq, path: str) -> None:
+    """The numbers of a batch that has failed are not used again."""
+    add = library.add_batch if isinstance(library, Celery) else library.add
+    errors = import_module("redis").RedisError, import_module("kombu.exceptions").KombuError
+    redis, firsts = connect(), itertools.count(0, BATCH)
+    with open(path, "a", buffering=1) as added:
+        while True:
+            try:
+                if redis.llen(library.KEY) < BACKLOG:
+                    add(range(first := next(firsts), first + BATCH))
+                    print(first, first + BATCH, file=added)
+                else:
+                    time.sleep(0.05)
+            except errors as error:
+                print(f"error: {error!r}", file=sys.stderr)
+                time.sleep(0.1)
 
 
 def main() -> None:
@@ -176,8 +206,8 @@ def main() -> None:
     match sys.argv[1:]:
         case [name, "add", first, end]:
             libraries[name]().add(range(int(first), int(end)))
-        case [name, "offer", first, end, rate]:
-            offer(libraries[name](), range(int(first), int(end)), float(rate))
+        case [name, "feed", path]:
+            feed(libraries[name](), path)
         case ["bullmq", "delay", first, end]:
             BullMq().delay(range(int(first), int(end)))
         case [name, "work"]:

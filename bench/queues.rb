@@ -1,14 +1,18 @@
-# Sidekiq for bench/queues.sh and bench/failover.sh, with the commands and variables of bench/queues.py. Its worker has
-# 8 threads, and loads this file.
+# Sidekiq for bench/queues.sh and bench/failover.sh, with the commands and variables of bench/queues.py. Its workers are
+# the threads of one process, which loads this file.
 require "sidekiq"
 require "sidekiq/api"
 
 Redis.silence_deprecations = true
 Sidekiq.logger.level = Logger::WARN
 PAYLOAD = "x" * 100
+BACKLOG, BATCH = 5000, 500
 
 sentinels = ENV.fetch("SENTINELS", "").split(",").map { |address| %i[host port].zip(address.split(":")).to_h }
-Sidekiq.redis = {url: "redis://mymaster", sentinels: sentinels, role: :master, network_timeout: 3} if sentinels.any?
+options = sentinels.any? ? {url: "redis://mymaster", sentinels: sentinels, role: :master} : {}
+# A batch that the producer sent twice would count as repeated by the store.
+options[:reconnect_attempts] = 0 if ARGV.first == "feed"
+Sidekiq.redis = {**options, network_timeout: 2} if ENV.key?("SENTINELS")
 
 class Note
   include Sidekiq::Worker
@@ -19,21 +23,23 @@ class Note
   end
 end
 
-def offer(number, rate)
-  due = Time.now + 1 / rate
-  Note.perform_async(number, PAYLOAD)
-  sleep [due - Time.now, 0].max
-rescue Redis::BaseError => error
-  warn "error: #{error.inspect}"
-  sleep 0.1
-  retry
+# The numbers of a batch that has failed are not used again.
+def feed(path)
+  (0..).step(BATCH) do |first|
+    sleep 0.05 until Sidekiq::Queue.new.size < BACKLOG
+    Sidekiq::Client.push_bulk("class" => Note, "args" => (first...first + BATCH).map { |number| [number, PAYLOAD] })
+    File.write(path, "#{first} #{first + BATCH}\n", mode: "a")
+  rescue Redis::BaseError => error
+    warn "error: #{error.inspect}"
+    sleep 0.1
+  end
 end
 
 unless Sidekiq.server?
   case ARGV
   in ["add", first, last] then (first.to_i...last.to_i).each { |number| Note.perform_async(number, PAYLOAD) }
-  in ["offer", first, last, rate] then (first.to_i...last.to_i).each { |number| offer(number, rate.to_f) }
-  in ["work"] then exec("sidekiq", "-r", File.expand_path(__FILE__), "-c", "8")
+  in ["feed", path] then feed(path)
+  in ["work"] then exec("sidekiq", "-r", File.expand_path(__FILE__), "-c", ENV.fetch("WORKERS", "8"))
   in ["left"] then [*Sidekiq::Queue.new, *Sidekiq::RetrySet.new].each { |job| puts job.args.first }
   end
 end

@@ -3,7 +3,7 @@
 # nothing but note their run in a file, with 8 workers. Needs redis-server and tests/applications/install.sh.
 #
 #   bench/queues.sh [--jobs 20000] [--libraries celery,sidekiq,rq,bullmq] [--modes faults,calm] [--rounds 3] [--leader]
-#                   [--sectors 1024]
+#                   [--sectors 1024] [--against DIR]
 #
 # Half of the jobs wait when the workers start, and the others are added while they work. Every run has new servers.
 # Clients are connected to a node that does not lead the queue.
@@ -12,14 +12,21 @@
 #            joins, and the database is spread over the four. The last quarter is added once its keys have moved. Redis
 #            is not disturbed. Fails if a job is lost or cannot be added, or if more jobs run twice than on Redis.
 #   calm     The medians of jobs a second, and of all servers' CPU time per job. The stores take turns. With --leader
-#            the clients are connected to the leader.
+#            the clients are connected to the leader. With --against, the programs in DIR take the place of Redis, and
+#            only this mode runs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/common.sh
 . bench/common.sh
 
-jobs=20000 libraries=celery,sidekiq,rq,bullmq modes=faults,calm rounds=3 sectors=1024 to_leader=false
-parse_options --jobs --rounds --sectors --libraries=names --modes=names --leader:to_leader=true -- "$@"
+jobs=20000 libraries=celery,sidekiq,rq,bullmq modes=faults,calm rounds=3 sectors=1024 to_leader=false against=''
+parse_options --jobs --rounds --sectors --libraries=names --modes=names --leader:to_leader=true \
+  --against='a directory' -- "$@"
+baseline=Redis own=$bin
+if [ -n "$against" ]; then
+  [ -x "$against/gtstore-storage" ] || { echo "$against/gtstore-storage is not there" >&2; exit 2; }
+  baseline=other modes=calm
+fi
 [[ $libraries, =~ ^((celery|sidekiq|rq|bullmq),)+$ && $modes, =~ ^((faults|calm),)+$ ]] || usage
 [[ $jobs =~ ^[1-9][0-9]+$ ]] || usage
 venv=$PWD/target/applications
@@ -42,6 +49,7 @@ start_store() {
     port=$primary
     return
   fi
+  if [ "$1" = other ]; then bin=$against; else bin=$own; fi
   start_manager manager --http off --sectors "$sectors"
   for node in 1 2 3; do start_node "node-$node" --http off; done
   await_nodes 3
@@ -129,27 +137,27 @@ faults() {
 calm() {
   local store
   for _ in $(seq "$rounds"); do
-    for store in GTStore Redis; do
-      work_off $store
+    for store in GTStore $baseline; do
+      work_off "$store"
       [ "$lost" = 0 ] || { echo "$library lost $lost jobs on $store" >&2; exit 1; }
       echo "$cpu_per_job $rate" >>"$top/$library-$store"
     done
   done
-  awk -v library="$library" -v ours="$(median "../$library-GTStore" 1)" -v redis="$(median "../$library-Redis" 1)" \
-    -v rate="$(median "../$library-GTStore" 2)" -v redis_rate="$(median "../$library-Redis" 2)" 'BEGIN {
-      printf "%-8s %11d %9d %6.2f %10d %9d %6.2f\n", library, ours, redis, ours / redis, rate, redis_rate,
-        redis_rate / rate
+  awk -v library="$library" -v ours="$(median "../$library-GTStore" 1)" -v base="$(median "../$library-$baseline" 1)" \
+    -v rate="$(median "../$library-GTStore" 2)" -v base_rate="$(median "../$library-$baseline" 2)" 'BEGIN {
+      printf "%-8s %11d %9d %6.2f %10d %9d %6.2f\n", library, ours, base, ours / base, rate, base_rate,
+        base_rate / rate
     }'
 }
 
-redis-server --version | cut -d' ' -f1-3
+if [ -n "$against" ]; then echo "$bin against $against"; else redis-server --version | cut -d' ' -f1-3; fi
 code=0
 for mode in ${modes//,/ }; do
   if [ "$mode" = faults ]; then
     printf '%-8s %7s %6s %8s %6s %12s %8s %6s\n' library jobs lost doubled left 'Redis: lost' doubled left
     for library in ${libraries//,/ }; do faults; done
   else
-    printf '%-8s %11s %9s %6s %10s %9s %6s\n' library 'GTStore us' 'Redis us' ratio GTStore/s Redis/s ratio
+    printf '%-8s %11s %9s %6s %10s %9s %6s\n' library 'GTStore us' "$baseline us" ratio GTStore/s "$baseline/s" ratio
     for library in ${libraries//,/ }; do calm; done
   fi
 done

@@ -25,6 +25,16 @@ class Redis:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return cls(connection)
 
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self.replies.close()
+        self.socket.close()
+
     def ask(self, *words: str) -> str | None:
         """Sends one command, whose ASCII words may contain spaces."""
         self.socket.sendall("".join([f"*{len(words)}\r\n", *(f"${len(w)}\r\n{w}\r\n" for w in words)]).encode())
@@ -32,6 +42,10 @@ class Redis:
 
     def number(self, *words: str) -> int:
         return int(self.ask(*words) or "")
+
+    def elements(self, length: str | None) -> list[str | None]:
+        """Reads the elements of a flat array, whose length was the last reply."""
+        return [self.reply("an element") for _ in range(int(length or 0))]
 
     def run(self, *commands: str) -> list[str | None]:
         """Sends inline commands as one pipeline."""

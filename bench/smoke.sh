@@ -3,8 +3,8 @@
 #
 #   bench/smoke.sh [WORD]      all of them, or those whose command has this word
 #
-# It builds the programs and the benches in the profile `ci`, as .ci/run does. Needs python3. What needs Redis, etcd,
-# valgrind or Docker is left out where that is not installed. bench/overload.sh and bench/memory-limit.py have no short
+# It builds the programs and the benches in the profile `ci`, as .ci/run does. Needs python3. What needs root, Redis,
+# etcd, valgrind or Docker is left out where that is missing. bench/overload.sh and bench/memory-limit.py have no short
 # form, and are not run.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -20,12 +20,16 @@ case ${1-} in -*) usage ;; esac
 # The longest come first. `--bench NAME` stands for `cargo bench --bench NAME --`. A test compares them with the docs.
 brief="--rounds 1 --seconds 0.1 --keys 400 --conns 6"
 benchmarks=(
+  "bench/failover.sh compare --rounds 1 --faults kill,dead --peer redis-server"
+  "bench/failover.sh libraries --libraries sidekiq --durabilities os --count 2"
+  "bench/failover.sh orderly --jobs 20000 --restarts 2"
   "--bench peers $brief --out $dir/stores.md --headline"
   "--bench peers $brief --out $dir/strong.md --pipelines 2 --strong --work put,txn2,counter"
   "--bench peers $brief --out $dir/releases.md --pipelines 2 --against $bin --work context --only up"
   "bench/queues.sh --modes calm --jobs 16 --rounds 1 --libraries celery,rq --sectors 64"
   "bench/queues.sh --modes faults --jobs 80 --libraries sidekiq --sectors 64"
-  "bench/failover.sh --jobs 40 --rate 20 --libraries sidekiq --faults kill,cut --sectors 64"
+  "bench/queues.sh --jobs 16 --rounds 1 --libraries sidekiq --sectors 64 --against $bin"
+  "bench/failover.sh judge"
   "bench/backlog.sh --jobs 50 --sectors 16"
   "bench/instructions.sh --ops 100 --keys 100 --pipeline 1 --nodes 1"
   "bench/short-lived.sh --redis --nodes 3 --seconds 1 --rate 200"
@@ -56,7 +60,10 @@ run() {
     bench/redis.sh) needs=(redis-server redis-cli) ;;
     bench/queues.sh) needs=(redis-server sidekiq target/applications/bin/celery) ;;
     bench/backlog.sh) needs=(redis-server curl php target/applications/bin/celery) ;;
-    bench/failover.sh) needs=(redis-cli curl sidekiq target/applications/bin/celery) ;;
+    bench/failover.sh)
+      [ "${words[1]}" = judge ] || needs=(ip nft redis-server sidekiq)
+      [ "${words[1]}" = judge ] || [ $UID = 0 ] || { .ci/left-out "${words[0]}" "it needs root"; return; }
+      ;;
     bench/instructions.sh) needs=(valgrind) ;;
     bench/soak.sh)
       docker info >/dev/null 2>&1 || { .ci/left-out "${words[0]}" "no Docker engine answers"; return; }

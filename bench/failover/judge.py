@@ -1,0 +1,77 @@
+"""Says what was lost, repeated or late. It sees only what clients saw, and knows no store, clock or file."""
+
+from bisect import bisect_right
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from math import inf
+from typing import NamedTuple
+
+# Workers take jobs ahead and run them side by side, so a job may run this long before or after its turn.
+DISORDER_S = 1.0
+
+
+def writes_lost(acknowledged: Mapping[str, int], found: Mapping[str, int | None]) -> int:
+    """The keys that are gone, or have an older value than was acknowledged. Later attempts have higher values."""
+    return sum((found.get(key) or 0) < value for key, value in acknowledged.items())
+
+
+def jobs_lost(acknowledged: Iterable[int], received: Iterable[int]) -> int:
+    return len(set(acknowledged).difference(received))
+
+
+def jobs_repeated(received: Iterable[int]) -> int:
+    """The deliveries after each job's first."""
+    return sum(count - 1 for count in Counter(received).values())
+
+
+def longest_pause(times: Iterable[float], began: float, ended: float) -> float:
+    """The longest time between `began` and `ended` in which a client was not served."""
+    served = [began, *sorted(time for time in times if began < time < ended), ended]
+    return max(later - earlier for earlier, later in pairwise(served))
+
+
+class Run(NamedTuple):
+    job: int
+    time: float
+    # The library itself had put the job back into the queue, as Celery does with those that it had taken ahead.
+    is_restored: bool = False
+
+
+@dataclass
+class Harm:
+    """What one fault has done to the jobs of a library."""
+
+    lost: int = 0
+    # Jobs that have not run, but that the library has in its own records.
+    held: int = 0
+    restored: int = 0
+    repeated: int = 0
+    # The longest time from the fault to the run of a job that came again, or out of turn.
+    delay_s: float = 0
+
+
+def harm_by_fault(queued: Sequence[int], runs: Iterable[Run], held: Collection[int], faults: list[float]) -> list[Harm]:
+    """Charges each job of `queued`, the acknowledged ones in the queue's order, to the fault at which it was due.
+
+    A job's turn has come once it or any later job has run. So the wait for a returned job may overlap the next fault.
+    `faults` has their beginnings. The first also answers for the time before it.
+    """
+    runs_of: defaultdict[int, list[Run]] = defaultdict(list)
+    for run in sorted(runs):
+        runs_of[run.job].append(run)
+    harms, turn = [Harm() for _ in faults], inf
+    for job in reversed(queued):
+        own = runs_of.get(job, [])
+        turn = min(turn, own[0].time) if own else turn
+        at = max(0, bisect_right(faults, turn + DISORDER_S) - 1)
+        harm = harms[at]
+        harm.held += not own and job in held
+        harm.lost += not own and job not in held
+        harm.restored += sum(run.is_restored for run in own)
+        from_store = [run.time for run in own if not run.is_restored]
+        harm.repeated += len(from_store[1:])
+        if from_store[1:] or from_store and from_store[0] > turn + DISORDER_S:
+            harm.delay_s = max(harm.delay_s, from_store[-1] - faults[at])
+    return harms
