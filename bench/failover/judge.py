@@ -72,6 +72,7 @@ def harm_by_fault(queued: Sequence[int], runs: Iterable[Run], held: Collection[i
         harm.restored += sum(run.is_restored for run in own)
         from_store = [run.time for run in own if not run.is_restored]
         harm.repeated += len(from_store[1:])
-        if from_store[1:] or from_store and from_store[0] > turn + DISORDER_S:
-            harm.delay_s = max(harm.delay_s, from_store[-1] - faults[at])
+        # The run that the store has made up for: the first if that was out of turn, and otherwise the second.
+        made_up = from_store[:1] if from_store and from_store[0] > turn + DISORDER_S else from_store[1:2]
+        harm.delay_s = max([harm.delay_s, *(time - faults[at] for time in made_up)])
     return harms

@@ -54,5 +54,8 @@ class Faults(TestCase):
     def test_a_job_that_ran_just_before_a_fault_is_repeated_by_it(self) -> None:
         self.assertEqual(harms({19}, [Run(19, 19.5), Run(19, 25)]), [Harm(), Harm(repeated=1, delay_s=5)])
 
+    def test_a_returned_job_is_not_late_because_a_stalled_worker_runs_it_too(self) -> None:
+        self.assertEqual(harms({10}, [Run(10, 14), Run(10, 29)]), [Harm(repeated=1, delay_s=4), Harm()])
+
     def test_a_job_that_the_library_restores_is_neither_repeated_nor_late(self) -> None:
         self.assertEqual(harms({11}, [Run(10, 35, True), Run(11, 35, True)]), [Harm(restored=2), Harm()])
