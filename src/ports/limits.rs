@@ -110,7 +110,7 @@ pub(crate) const REDIS_STALL_US: u64 = 1_000_000;
 /// How long requests that may have waited through a stall are held, in milliseconds. If their client has hung up, the
 /// end of its input is read in the next turn.
 pub const REDIS_STALE_WAIT_MS: u64 = 5;
-/// The pause between two looks for a new master while a client listens for `+switch-master`, in milliseconds.
+/// The pause between two looks for a new master while a client listens for Sentinel's events, in milliseconds.
 pub const SENTINEL_LOOK_MS: u64 = 100;
 /// How long a new master must last before it is published, in milliseconds. After a failure, a node may name several
 /// others in quick succession.
@@ -120,6 +120,9 @@ pub const SENTINEL_SETTLED_MS: u64 = 500;
 pub const SENTINEL_ASKED_MS: u64 = 1000;
 /// How long a node that names no master refuses a connection's commands before it closes it, in milliseconds.
 pub const SENTINEL_REFUSED_MS: u64 = 1000;
+/// How long a node that names no master keeps the clients that listen for Sentinel's events, in milliseconds. It
+/// outlasts an ordinary failover, because Jedis waits five seconds before it subscribes again.
+pub const SENTINEL_MUTE_MS: u64 = 3000;
 /// Most other sentinels that a client is told of. Some clients connect to all of them.
 pub(crate) const SENTINELS_LISTED_MAX: usize = 8;
 /// Most subscriptions of one connection to the sentinel's port. Its patterns are all matched in one turn.

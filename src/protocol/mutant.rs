@@ -568,6 +568,12 @@ mutants! {
     FlushWithoutSeal,
     /// A flush that deletes key by key reports a failure while its deletes may still be applied.
     FailFlushEarly,
+    /// A node that cannot name the master answers Sentinel's clients with nil.
+    DenyMasterName,
+    /// A sentinel publishes no other event than `+switch-master`.
+    OnlySwitchMaster,
+    /// A node that cannot name the master keeps the clients that listen for Sentinel's events.
+    KeepSentinelListeners,
     /// A key that is evicted from a full keyspace is dropped from the evicting node's copy alone.
     EvictLocally,
     /// An eviction also deletes a write that its node has not seen.

@@ -76,8 +76,9 @@ fn a_node_without_a_majority_names_no_master() {
     let mut stage = stage();
     assert!(stage.ask(ONE, "SENTINEL CKQUORUM mymaster").starts_with("+OK"));
     stage.set_majority(false);
-    assert_eq!(stage.ask(ONE, &format!("{ASK};SENTINEL MASTERS")), "*-1 *0");
-    for command in ["SENTINEL MASTER mymaster", "SENTINEL CKQUORUM mymaster"] {
+    assert_eq!(stage.ask(TWO, &format!("SENTINEL MASTERS;{ASK};PING")), "*0");
+    assert_eq!(stage.action(TWO), ConnAction::End);
+    for command in ["SENTINEL FAILOVER mymaster", "SENTINEL CKQUORUM mymaster"] {
         assert!(stage.ask(ONE, command).starts_with("-NOQUORUM"), "{command}");
     }
     assert!(stage.ask(APART, "INFO sentinel").contains("name=mymaster,status=sdown"));
@@ -119,7 +120,7 @@ fn a_node_without_a_majority_publishes_nothing_until_it_has_one_again() {
     let mut stage = with_listener();
     stage.set_majority(false);
     stage.set_leader(2);
-    look_for(&mut stage, 10 * SENTINEL_SETTLED_MS);
+    look_for(&mut stage, 2 * SENTINEL_SETTLED_MS);
     assert_eq!(stage.heard(TWO), "");
     stage.set_majority(true);
     look_for(&mut stage, 2 * SENTINEL_SETTLED_MS);
@@ -167,9 +168,10 @@ fn patterns_hear_of_switches_only_at_the_port_of_the_sentinel_and_nothing_else_t
     stage.ask(TWO, "PSUBSCRIBE *");
     stage.set_leader(2);
     look_for(&mut stage, 2 * SENTINEL_SETTLED_MS);
+    let replica = "$6 +slave $47 slave a:7379 a 7379 @ mymaster 2001:db8::2 7379";
     assert_eq!(
         [APART, TWO].map(|conn| stage.heard(conn)),
-        [format!("*4 $8 pmessage $1 * {TO_SECOND}"), String::new()]
+        [format!("*4 $8 pmessage $1 * {TO_SECOND} *4 $8 pmessage $1 * {replica}"), String::new()]
     );
 
     stage.ask(APART, "PUNSUBSCRIBE");

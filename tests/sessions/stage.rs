@@ -2,11 +2,11 @@
 //! The keys with the tag `{far}` are a group of their own.
 
 use bytes::Bytes;
-use gtstore_node::Isolation;
+use gtstore_node::{Isolation, RedisPorts};
 use gtstore_ports::redis::run::{Done, Job, JobId, Outcome, Replies};
 use gtstore_ports::redis::session::{ConnAction, Host, Options, Order, SentinelOptions, Sessions};
 use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{
     Durability, Keyspace, KeyspaceSettings, Member, MemberState, Slot, Table, hash_slot,
 };
@@ -24,6 +24,7 @@ use gtstore_values::reply::{Fate, Reply};
 use gtstore_values::runs::{Batch, Commands, Draft, Run, Terms, decode_progress};
 use gtstore_values::single_key::{Held, Setting};
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 pub const ONE: ConnId = ConnId(1);
 pub const TWO: ConnId = ConnId(2);
@@ -72,6 +73,16 @@ impl Host for Nodes {
     }
     fn redis_addr(&self, peer: NodeId) -> Option<&str> {
         Some(if peer == NodeId(2) { "[2001:db8::2]:7379" } else { "127.0.0.1:7379" })
+    }
+    fn redis_ports(&self, peer: NodeId) -> Option<&RedisPorts> {
+        static PORTS: LazyLock<[RedisPorts; 2]> = LazyLock::new(|| {
+            ["[2001:db8::2]:7379", "127.0.0.1:7379"]
+                .map(|addr| RedisPorts { redis: Some(addr.to_owned()), sentinel: None })
+        });
+        Some(&PORTS[usize::from(peer != NodeId(2))])
+    }
+    fn is_planted(&self, _: Mutant) -> bool {
+        false
     }
     fn estimate_keys(&self, _: KeyspaceId) -> (u64, u64) {
         (0, 0)
@@ -325,7 +336,7 @@ impl Stage {
             }
             Job::Look(..) => Outcome::Reply(Reply::NilArray),
             Job::Abandon => return,
-            Job::Script(..) => Outcome::Reply(Reply::Nil),
+            Job::Script(..) | Job::Failover(..) => Outcome::Reply(Reply::Nil),
             Job::Watch(..) => Outcome::Watched(Vec::new()),
             Job::Exec(calls, _) => {
                 Outcome::Reply(Reply::Array(calls.iter().map(|it| self.run(&it.call)).collect()))

@@ -42,6 +42,7 @@ fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running
         addr: process.name.clone(),
         client_addr: None,
         redis_addr: None,
+        sentinel_addr: None,
         machine: String::new(),
         zone: process.zone.clone(),
         weight: 100,

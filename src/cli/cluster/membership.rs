@@ -124,7 +124,7 @@ fn cannot(error: &ChangeError) -> Failure {
 }
 
 /// Resolves a node's name, number or address to a member.
-fn find(table: &Table, names: &Names, named: &Named) -> Result<NodeId, Failure> {
+pub(super) fn find(table: &Table, names: &Names, named: &Named) -> Result<NodeId, Failure> {
     let at = named.members(table, names);
     match (at.as_slice(), named) {
         ([node], _) => Ok(*node),

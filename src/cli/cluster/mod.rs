@@ -7,6 +7,7 @@ pub(super) mod audit;
 pub(super) mod copies;
 pub(super) mod driver;
 pub(super) mod dump;
+pub(super) mod failover;
 pub(super) mod health;
 pub(super) mod heat;
 pub(super) mod hints;

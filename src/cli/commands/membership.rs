@@ -2,7 +2,7 @@
 
 use super::{Spec, YES, flag, value};
 use crate::arguments::Arguments;
-use crate::cluster::{copies, managers, membership, query, transfers};
+use crate::cluster::{copies, failover, managers, membership, query, transfers};
 use crate::execute::{Command, Prints};
 use crate::exit::Failure;
 use crate::options::{Balance, Named, Typed};
@@ -106,6 +106,14 @@ pub(super) const COMMANDS: &[Spec] = &[
         },
         help: TRANSFERS_HELP,
     },
+    Spec {
+        name: "cluster failover",
+        usage: "[KEYSPACE]",
+        summary: "move Sentinel's master, or a keyspace's leader",
+        options: &[value("to")],
+        parse: move_leader,
+        help: FAILOVER_HELP,
+    },
     super::upkeep::UPGRADE,
     Spec {
         name: "cluster managers",
@@ -131,6 +139,11 @@ fn set_copies(given: &Arguments<'_>) -> Result<Command, Failure> {
     let n =
         n.ok_or_else(|| Failure::usage(format!("a keyspace has 1 to {REPLICAS_MAX} copies, not {word:?}")))?;
     Ok(Command::change(move |store, out| copies::set_all(store, out, n, waits, yes)))
+}
+
+fn move_leader(given: &Arguments<'_>) -> Result<Command, Failure> {
+    let (name, to) = (given.optional()?, given.text("to").as_deref().map(node).transpose()?);
+    Ok(Command::change(move |store, out| failover::failover(store, out, name.as_deref(), to.as_ref())))
 }
 
 fn stage(given: &Arguments<'_>, changes: Vec<Typed>) -> Result<Command, Failure> {
@@ -230,6 +243,7 @@ gtstore cluster revert
 gtstore cluster copies N [--no-wait]
 gtstore cluster cancel
 gtstore cluster transfers [--watch]
+gtstore cluster failover [KEYSPACE] [--to NODE]
 gtstore cluster upgrade [--finish]
 
 Membership and ownership are changed in three steps: changes are staged, looked at
@@ -393,6 +407,23 @@ leaving stay members; nodes that were joining and own nothing yet wait for 'clus
 that were weighed anew weigh what they did (unless the manager has restarted since: its plan
 shows what they weigh). What has arrived is not moved back, and what is rebuilt for nodes that
 are evicted goes on, with the joining nodes that it may need.
+";
+
+const FAILOVER_HELP: &str = "\
+gtstore cluster failover [KEYSPACE] [--to NODE]
+
+Makes another owner the leader of a strong keyspace that is kept together. Without KEYSPACE it is
+the first Redis database, whose leader the sentinels name as the master. No data is moved, no
+connection is closed, and no command is lost or repeated.
+
+  --to NODE  the new leader, which must own the keyspace. By default, the next owner that is fit
+
+The choice lasts through restarts and flushes, for as long as the node owns the keyspace. While
+that node is down or catching up, the next owner leads. It needs the manager, level 12, and in a
+secure cluster the role 'cluster'.
+
+No other owner is up: exit code 4. The keyspace has one copy, or is spread, or the level is too
+low: exit code 6.
 ";
 
 const TRANSFERS_HELP: &str = "\

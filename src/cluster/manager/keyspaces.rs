@@ -6,6 +6,7 @@
 use super::durability::{promises_sync, synced_from};
 use super::flush::Order;
 use super::io::Output;
+use super::leaders::Wish;
 use super::seals::Requester;
 use super::{Manager, ReplyAddress, TOO_LATE};
 use crate::limits::QUEUED_CHANGES_MAX;
@@ -28,6 +29,7 @@ pub(super) enum KeyspaceChange {
     /// Seals the keyspace, if it still has this name.
     Seal(Requester, KeyspaceId, String),
     Flush(Order),
+    Lead(Wish),
     /// A leader has found that some shards of this keyspace have lost their majority.
     Loss(KeyspaceId, LostCopies),
 }
@@ -50,7 +52,7 @@ impl KeyspaceChange {
             Self::Create(reply_to, ..)
             | Self::Edit(reply_to, ..)
             | Self::Seal(Requester::Client(reply_to), ..) => Some(reply_to.conn),
-            Self::Seal(Requester::Node(conn), ..) => Some(*conn),
+            Self::Seal(Requester::Node(conn), ..) | Self::Lead(Wish { conn, .. }) => Some(*conn),
             Self::EndDraining(_) | Self::Provide(..) | Self::Flush(_) | Self::Loss(..) => None,
         }
     }
@@ -122,6 +124,10 @@ impl Manager {
                     self.grant_loss(id, &copies, next);
                     continue;
                 }
+                KeyspaceChange::Lead(wish) => {
+                    replies.extend(self.grant_leader(now.mono, wish, next));
+                    continue;
+                }
                 KeyspaceChange::Flush(order) => {
                     replies.extend(self.grant_flush(now.mono, order, next));
                     continue;
@@ -142,9 +148,10 @@ impl Manager {
                 }
                 KeyspaceChange::Edit(reply_to, id, edit) => {
                     awaits_sync = promises_sync(next, id, &edit);
-                    let allowed = match awaits_sync {
-                        true => self.check_owners_can_sync(now.mono, next, id),
-                        false => self.check_all_up_for(now.mono, next, id, &edit),
+                    let allowed = match (&edit, awaits_sync) {
+                        (&Edit::Lead(node), _) => self.check_can_lead(now.mono, node),
+                        (_, true) => self.check_owners_can_sync(now.mono, next, id),
+                        (_, false) => self.check_all_up_for(now.mono, next, id, &edit),
                     };
                     (reply_to, allowed.and_then(|()| edit_logged(next, id, &edit)))
                 }
@@ -235,7 +242,7 @@ fn provide(
     }
 }
 
-fn edit_logged(table: &mut Table, id: KeyspaceId, edit: &Edit) -> Result<KeyspaceId, String> {
+pub(super) fn edit_logged(table: &mut Table, id: KeyspaceId, edit: &Edit) -> Result<KeyspaceId, String> {
     let name = table.keyspaces.get(&id).map(|keyspace| keyspace.name.clone()).unwrap_or_default();
     table.edit_keyspace(id, edit).map_err(|error| error.to_string())?;
     match edit {
@@ -252,6 +259,7 @@ fn edit_logged(table: &mut Table, id: KeyspaceId, edit: &Edit) -> Result<Keyspac
         Edit::LostPops(lost_pops) => {
             log::info!("keyspace {}, {name:?}, is set to {lost_pops} lost pops", id.0)
         }
+        Edit::Lead(node) => log::info!("keyspace {}, {name:?}, is now led by node {node}", id.0),
         Edit::Resize(_) if let Some(n) = table.next_n(id) => {
             log::info!("keyspace {}, {name:?}, is changing to n {n}", id.0);
         }

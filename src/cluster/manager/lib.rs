@@ -21,6 +21,7 @@ pub mod group;
 mod invariants;
 pub mod io;
 mod keyspaces;
+mod leaders;
 pub mod limits;
 mod losses;
 mod machines;

@@ -3,6 +3,7 @@
 use super::Manager;
 use super::flush;
 use super::io::Output;
+use super::leaders;
 use crate::limits::REPORT_STALE_MS;
 use bytes::Bytes;
 use gtstore_protocol::limits::MEMBERS_MAX;
@@ -237,6 +238,9 @@ impl Manager {
             NodeToManager::WantSeal { keyspace, name } => self.note_seal(now.mono, conn, keyspace, name, out),
             NodeToManager::Flush { keyspace, seal } => {
                 self.note_flush(now.mono, flush::Order { conn, keyspace, seal }, out);
+            }
+            NodeToManager::WantLeader { keyspace, node } => {
+                self.note_wanted_leader(now.mono, leaders::Wish { conn, keyspace, node }, out);
             }
             NodeToManager::Lost { keyspace, copies } => self.note_lost(now.mono, conn, keyspace, copies),
             NodeToManager::Machine { name } => self.note_machine(conn, name),

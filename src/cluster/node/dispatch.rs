@@ -5,6 +5,7 @@ use super::base::Requester;
 use super::env::Env;
 use super::feed::Asked;
 use super::io::{Input, Lane, Output};
+use super::peers::{RedisPorts, Told};
 use super::pending::{Event, Owner, RowId};
 use super::replica::PeerRead;
 use super::requests::{ReplyTo, check_room};
@@ -60,6 +61,7 @@ impl Node {
             Input::ManagerDown => {
                 self.is_manager_up = false;
                 self.expire_flushes();
+                self.settle_failovers();
             }
             Input::Manager(message) => self.on_manager(message),
             Input::Access(input) => {
@@ -132,6 +134,9 @@ impl Node {
                 self.tell_manager(NodeToManager::WantKeyspace { name, durability, placement });
             }
             LocalRequest::Keyspace(..) => {}
+            LocalRequest::Failover { request, keyspace, from } => {
+                self.begin_failover(request, keyspace, from)
+            }
             LocalRequest::Flush { request, keyspace, name } => self.begin_flush(request, keyspace, name),
         }
     }
@@ -292,7 +297,12 @@ impl Node {
             PeerRequest::Gossip { rumors } => self.on_gossip(requester, &rumors),
             PeerRequest::Post(post) => self.channels.on_post(requester, from, *post, &mut self.env),
             PeerRequest::AskRedisAddr => {
-                base.reply(requester, ClusterReply::RedisAddr(base.options.redis_addr.clone()));
+                let (redis, sentinel) = (base.options.redis_addr.clone(), base.options.sentinel_addr.clone());
+                let reply = match base.view.level() >= Level::TWELVE {
+                    true => ClusterReply::RedisPorts { redis, sentinel },
+                    false => ClusterReply::RedisAddr(redis),
+                };
+                base.reply(requester, reply);
             }
             PeerRequest::Poll { ticket, poll } => {
                 self.feed.serve(Asked { peer: Some(requester), ticket, poll }, &mut self.env);
@@ -348,7 +358,12 @@ impl Node {
                 }
             }
             ClusterReply::Posted(receipt) => self.channels.on_receipt(from, receipt, &mut self.env),
-            ClusterReply::RedisAddr(addr) => self.env.peers.note_redis_addr(from, addr),
+            ClusterReply::RedisAddr(redis) => {
+                self.env.peers.note_redis_ports(from, RedisPorts { redis, sentinel: None }, Told::RedisPort);
+            }
+            ClusterReply::RedisPorts { redis, sentinel } => {
+                self.env.peers.note_redis_ports(from, RedisPorts { redis, sentinel }, Told::BothPorts);
+            }
             ClusterReply::Names { ticket, names } => {
                 self.env.base.out.push(Output::Names { request: ticket, names });
             }
@@ -408,6 +423,7 @@ impl Node {
         self.env.base.out.extend(store.map(Output::Access));
         self.drain();
         self.expire_flushes();
+        self.settle_failovers();
         if self.env.now() >= self.report_at {
             self.report();
         }

@@ -82,6 +82,7 @@ impl Faults {
             | Output::Channels(_)
             | Output::Names { .. }
             | Output::Flushed { .. }
+            | Output::FailedOver { .. }
             | Output::Reject { .. }
             | Output::Close(_)
             | Output::Woken(_)

@@ -9,7 +9,7 @@ use gtstore_protocol::wire::backup::{BackupReply, BackupRequest};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection};
 use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::frame::Frame;
-use gtstore_protocol::wire::local::{ChannelEvent, Flushed, KeyPage, LocalRequest};
+use gtstore_protocol::wire::local::{ChannelEvent, FailedOver, Flushed, KeyPage, LocalRequest};
 use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::peer::{FORWARDED, Names, PeerReply, PeerRequest};
 use std::ops::Range;
@@ -70,6 +70,8 @@ pub enum Output {
     Page { request: RequestId, page: Result<KeyPage, Rejection> },
     /// The reply to a flush of the Redis port.
     Flushed { request: RequestId, outcome: Flushed },
+    /// Reply to a [`LocalRequest::Failover`].
+    FailedOver { request: RequestId, outcome: FailedOver },
     /// Reply to a [`LocalRequest::Poll`].
     Names { request: RequestId, names: Names },
     /// Pass these pub/sub events to the Redis port.

@@ -23,6 +23,7 @@ mod dispatch;
 mod drain;
 mod dump;
 mod env;
+mod failover;
 mod faults;
 mod feed;
 mod filter;
@@ -61,6 +62,7 @@ mod view;
 pub use filter::Bit;
 pub use isolation::Isolation;
 pub use options::Options;
+pub use peers::RedisPorts;
 pub use peers::lives_fault;
 pub use replica::DiskFigures;
 pub use replica::{fence_fault, is_accounted_for};
@@ -74,6 +76,7 @@ use base::Base;
 use channels::Channels;
 use drain::Drain;
 use env::Env;
+use failover::Failovers;
 use faults::Faults;
 use feed::Feed;
 use flush::Flushes;
@@ -114,6 +117,7 @@ pub struct Node {
     stage: Stage,
     departure: Departure,
     drain: Drain,
+    failovers: Failovers,
     flushes: Flushes,
     lasting: Lasting,
     handover: Handover,
@@ -165,6 +169,7 @@ impl Node {
             stage: Stage::Opened,
             departure: Departure::default(),
             drain: Drain::default(),
+            failovers: Failovers::default(),
             flushes: Flushes::default(),
             lasting: Lasting::default(),
             handover: Handover::default(),
@@ -421,6 +426,7 @@ impl Machine for Node {
             self.env.base.pending.next_wake(),
             self.engine().deadline(),
             self.drain.look_at,
+            self.failovers.deadline(),
             self.flushes.deadline(),
             self.requests.bounds.look_at,
             self.feed.deadline(),

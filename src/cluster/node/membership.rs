@@ -72,6 +72,7 @@ impl Node {
             },
             ManagerToNode::CannotLeave { text } => self.on_leave_refused(&text),
             ManagerToNode::Sealed { keyspace, seal } => self.on_sealed(keyspace, seal),
+            ManagerToNode::LeaderRefused { keyspace, text } => self.on_leader_refused(keyspace, text),
             ManagerToNode::Flushed { keyspace, is_replaced } => self.on_flushed(keyspace, is_replaced),
             ManagerToNode::Time { asked, wall } => {
                 self.flushes.manager_heard_at = Some(asked);
@@ -310,6 +311,7 @@ impl Node {
             self.requests.lister.forget_deleted(&self.env);
         }
         self.route_to_all(|| Event::TableChanged);
+        self.settle_failovers();
     }
 }
 

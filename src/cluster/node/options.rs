@@ -14,6 +14,8 @@ pub struct Options {
     pub client_addr: Option<String>,
     /// Where Redis clients reach the node, if it has a Redis port.
     pub redis_addr: Option<String>,
+    /// Where they reach its port that is only a sentinel, if it has one.
+    pub sentinel_addr: Option<String>,
     /// The machine that the node runs on; empty if that is the host of `addr`.
     pub machine: String,
     /// Failure domain; empty if none was given.

@@ -12,10 +12,11 @@ use super::Node;
 use super::base::Requester;
 use super::env::Env;
 use super::io::{Lane, Output};
-use super::peers::{Next, RedisPort};
+use super::peers::{Next, Told};
 use gtstore_engine::FileName;
 use gtstore_protocol::limits::members::STALL_MS;
 use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{Epoch, Health, Lived, NodeId};
 use gtstore_protocol::wire::peer::{ClusterReply, Heartbeat, Introduction, PeerRequest};
 
@@ -162,7 +163,7 @@ impl Node {
             env.peers.push_revisions(peer, &mut env.base);
             if let Some(held) = env.peers.end_opening(peer) {
                 env.base.out.extend(held);
-                if env.peers.redis_port(peer) != &RedisPort::Unknown {
+                if env.peers.told(peer) != Told::Nothing {
                     // The peer may have restarted with another Redis address.
                     env.base.notify(peer, Lane::Foreground, PeerRequest::AskRedisAddr);
                 }
@@ -218,7 +219,9 @@ impl Node {
             env.introduce(peer);
         } else if env.peers.has_link(peer, Lane::Foreground) {
             env.base.notify(peer, Lane::Foreground, PeerRequest::Probe { epoch: env.base.view.epoch() });
-            if env.base.options.redis_addr.is_some() && env.peers.redis_port(peer) == &RedisPort::Unknown {
+            let wanted =
+                if env.base.view.level() >= Level::TWELVE { Told::BothPorts } else { Told::RedisPort };
+            if env.base.options.redis_addr.is_some() && env.peers.told(peer) < wanted {
                 env.base.notify(peer, Lane::Foreground, PeerRequest::AskRedisAddr);
             }
         }

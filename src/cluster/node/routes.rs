@@ -112,8 +112,9 @@ impl Routes {
             .map(|all| all.get_or_init(|| table.sectors.iter().map(of_first).collect()));
         let nodes =
             all.and_then(|all| all.get(usize::from(table.home_of(shard).0))).map_or(&[][..], Vec::as_slice);
-        let (last, first) = nodes
-            .split_at(usize::from(shard.0.0.wrapping_sub(KeyspaceId::FIRST_STRONG.0)) % nodes.len().max(1));
+        let chosen =
+            table.chosen_leaders.get(&shard.0).and_then(|chosen| nodes.iter().position(|it| it == chosen));
+        let (last, first) = nodes.split_at(chosen.unwrap_or_else(|| Leaders::turn(shard.0, nodes.len())));
         first.iter().chain(last).copied()
     }
 

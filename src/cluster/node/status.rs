@@ -2,7 +2,7 @@
 
 use super::env::Env;
 use super::io::Lane;
-use super::peers::RedisPort;
+use super::peers::{RedisPorts, Told};
 use super::replica::{FIRST_SHELF, Owed};
 use super::view::Shared;
 use super::{DiskFigures, Node, StrongCounts};
@@ -197,10 +197,15 @@ impl Node {
     /// Where Redis clients reach a peer, if it is well and has a Redis port.
     #[must_use]
     pub fn redis_addr_of(&self, peer: NodeId) -> Option<&str> {
-        match self.env.peers.redis_port(peer) {
-            RedisPort::At(addr) => self.env.peers.is_well(peer, Lane::Foreground).then_some(addr),
-            RedisPort::Unknown | RedisPort::Off => None,
-        }
+        let peers = &self.env.peers;
+        let is_current = peers.told(peer) != Told::Nothing && peers.is_well(peer, Lane::Foreground);
+        peers.redis_ports(peer).filter(|_| is_current)?.redis.as_deref()
+    }
+
+    /// What a peer has last said of its Redis ports, even if it is down now.
+    #[must_use]
+    pub fn redis_ports_of(&self, peer: NodeId) -> Option<&RedisPorts> {
+        self.env.peers.redis_ports(peer)
     }
 
     /// The state of reaping in the shards that this node leads.

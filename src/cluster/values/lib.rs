@@ -36,7 +36,7 @@ pub mod single_key;
 pub mod step;
 pub mod table;
 
-pub use needs::{DATABASE_NAMES, SWITCH_MASTER, need_to_hear};
+pub use needs::{DATABASE_NAMES, SWITCH_MASTER, is_for_sentinel, need_to_hear};
 
 /// The version of Redis that is reported to clients. They choose their commands by it, and redis-py caches
 /// nothing below 7.4.

@@ -19,18 +19,25 @@ pub const DATABASE_NAMES: [&str; 16] = [
 /// The channel on which a sentinel tells of a new master.
 pub const SWITCH_MASTER: &str = "+switch-master";
 
-/// The channels to which Sentinel's clients subscribe, often with one command. A login is enough to hear them.
-const SENTINEL_CHANNELS: [&str; 10] = [
+/// The channels whose messages Sentinel's clients act on. Some connect to the address in a message, and log in there.
+/// So publishing on them needs the role `cluster`, and a login is enough to hear them.
+const SENTINEL_CHANNELS: [&str; 15] = [
     SWITCH_MASTER,
+    "+convert-to-slave",
+    "+elected-leader",
     "+odown",
     "-odown",
     "+reboot",
     "+replica-reconf-done",
+    "+reset-master",
+    "+role-change",
     "+sdown",
     "-sdown",
     "+sentinel",
     "+slave",
     "+slave-reconf-done",
+    // No sentinel publishes on it, but node-redis subscribes to it together with the others.
+    "switch-master",
 ];
 
 impl Call {
@@ -75,8 +82,7 @@ impl Call {
             return Vec::new();
         };
         match command {
-            // Clients follow this message to the address that it names, and log in there.
-            PubSub::Publish(_) if first == SWITCH_MASTER => vec![Need::Role(Role::Cluster)],
+            PubSub::Publish(_) if is_for_sentinel(Topic::Channel, first) => vec![Need::Role(Role::Cluster)],
             PubSub::Publish(_) => vec![Need::Write(Keys::One(CHANNELS, first))],
             PubSub::Subscribe(topic) => {
                 std::iter::once(first).chain(rest).map(|name| need_to_hear(topic, name)).collect()
@@ -113,8 +119,40 @@ impl Call {
 #[must_use]
 pub fn need_to_hear(topic: Topic, name: &[u8]) -> Need<'_> {
     match topic {
-        Topic::Channel if SENTINEL_CHANNELS.iter().any(|channel| channel.as_bytes() == name) => Need::Login,
+        _ if is_for_sentinel(topic, name) => Need::Login,
         Topic::Channel | Topic::ShardChannel => Need::Read(Keys::One(CHANNELS, name)),
         Topic::Pattern => Need::Read(Keys::Prefix(CHANNELS, glob::plain_prefix(name))),
+    }
+}
+
+/// Whether a channel is one of Sentinel's, or a pattern matches only such channels. A pattern does if it spells one
+/// out, or begins with `[-+]` in place of the sign.
+#[must_use]
+pub fn is_for_sentinel(topic: Topic, name: &[u8]) -> bool {
+    let is_listed = |sign: &str, rest: &[u8]| {
+        SENTINEL_CHANNELS.iter().any(|channel| channel.strip_prefix(sign).map(str::as_bytes) == Some(rest))
+    };
+    match (topic, name.strip_prefix(b"[-+]")) {
+        (Topic::Pattern, Some(rest)) => is_listed("-", rest) && is_listed("+", rest),
+        (Topic::Channel | Topic::Pattern, _) => is_listed("", name),
+        (Topic::ShardChannel, _) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_login_is_enough_only_for_patterns_that_match_nothing_but_guarded_channels() {
+        for pattern in
+            ["switch-master", "[-+]sdown", "+slave", "+sentinel", "[-+]odown", "+slave-reconf-done"]
+        {
+            assert_eq!(need_to_hear(Topic::Pattern, pattern.as_bytes()), Need::Login, "{pattern}");
+        }
+        for pattern in ["*", "+*", "+slave*", "[-+]slave", "[-+]", "?sdown", ""] {
+            assert_ne!(need_to_hear(Topic::Pattern, pattern.as_bytes()), Need::Login, "{pattern}");
+        }
+        assert_ne!(need_to_hear(Topic::Channel, b"[-+]sdown"), Need::Login);
     }
 }

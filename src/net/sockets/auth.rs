@@ -134,7 +134,8 @@ impl Net {
         let Some(now) = now_if_due(self.unauthenticated.due()) else { return };
         self.unauthenticated.sweep_at = now + SWEEP_EVERY;
         let is_late = |conn: &Conn| {
-            let is_limited = self.security.is_closed || conn.stream.is_in_handshake() || conn.is_serving();
+            let needs_login = self.security.is_closed && !self.security.is_guest(conn);
+            let is_limited = needs_login || conn.stream.is_in_handshake() || conn.is_serving();
             is_limited && conn.stranger.as_ref().is_some_and(|stranger| stranger.due <= now)
         };
         let late: Vec<ConnId> =

@@ -60,6 +60,13 @@ impl Net {
         done
     }
 
+    /// Closes the connections that wait in the accept queues of the Redis listeners.
+    pub fn close_waiting_redis(&mut self) {
+        for listener in self.listeners.iter().filter(|listener| listener.speaks == Speaks::Redis) {
+            (0..ACCEPT_QUEUE_MAX).map_while(|_| listener.socket.accept().ok()).for_each(drop);
+        }
+    }
+
     /// Accepts waiting connections on every ready listener.
     pub(super) fn accept_ready(&mut self) {
         for index in 0..self.listeners.len() {

@@ -7,7 +7,7 @@
 //! An ending connection lingers. If it closed while the client was still sending, the resulting TCP reset could discard
 //! the last reply, which often says why the connection ends.
 
-use super::conn::{Budget, Conn, Phase, Received};
+use super::conn::{Budget, Conn, Phase, Received, Stranger};
 use super::redis_state::Redis;
 use super::unauthenticated::Quota;
 use super::{Flow, Net, NetEvent, RedisEvent, lookup};
@@ -34,6 +34,12 @@ impl Conn {
 }
 
 impl Net {
+    /// Lets the clients of the Redis listener at `bound` stay without a login. The cap on their bytes then applies
+    /// between two replies.
+    pub fn allow_guests(&mut self, bound: SocketAddr) {
+        self.security.guests_at = Some(bound);
+    }
+
     /// Queues replies for the next [`flush`](Self::flush), and leaves `replies` empty. Returns the size of the
     /// connection's unsent backlog.
     pub fn send_redis(&mut self, conn: ConnId, replies: &mut Writer, flow: Flow) -> Unsent {
@@ -42,6 +48,13 @@ impl Net {
             return Unsent::default();
         };
         let must_write = !replies.is_empty() || flow == Flow::Ends;
+        if found.stranger.is_some()
+            && !replies.is_empty()
+            && found.queued() == 0
+            && self.security.is_guest(found)
+        {
+            found.stranger = found.stranger.take().map(|stranger| Stranger::new(stranger.quota));
+        }
         found.writer.append(replies);
         replies.clear();
         replies.release_above(self.room.kept_max);

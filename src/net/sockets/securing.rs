@@ -27,10 +27,18 @@ pub(super) struct Security {
     generation: u64,
     /// Whether the cluster is secure, that is, requires logins.
     pub(super) is_closed: bool,
+    /// The Redis listener whose clients need no login, if there is one.
+    pub(super) guests_at: Option<std::net::SocketAddr>,
     pub(super) trust: Trust,
 }
 
 impl Security {
+    /// Whether a connection may stay without a login. It is still the first to be closed when slots run short.
+    pub(super) fn is_guest(&self, conn: &Conn) -> bool {
+        let (Some(bound), Phase::Redis(redis)) = (self.guests_at, &conn.phase) else { return false };
+        bound.port() == redis.local.port() && (bound.ip().is_unspecified() || bound.ip() == redis.local.ip())
+    }
+
     /// The credentials for the next dial.
     pub(super) fn credentials(&self) -> Credentials {
         self.tls.as_ref().map_or_else(|| self.credentials.clone(), Tls::credentials)

@@ -152,6 +152,7 @@ pub fn permit(caller: &Caller, request: &Request<'_>) -> Result<(), Refusal> {
         Request::EditKeyspace(_, Edit::Rename(_) | Edit::RenameSealed { .. }) => {
             role("keyspace", Role::Keyspaces).and_then(|()| caller.require("keyspace", &EVERYTHING))
         }
+        Request::EditKeyspace(_, Edit::Lead(_)) => role("cluster", Role::Cluster),
         Request::EditKeyspace(
             _,
             Edit::Delete
@@ -325,6 +326,7 @@ pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static 
                 Edit::Rename(new) | Edit::RenameSealed { name: new, .. } => format!("rename {name} to {new}"),
                 Edit::AcceptLoss(seen) => format!("accept-loss {name} up to epoch {seen}"),
                 Edit::Limit(limits) => format!("set {name}: {limits}"),
+                Edit::Lead(node) => return Some(("cluster", format!("failover {name} to node {node}"))),
                 Edit::Place(placement) => format!("set {name}: placement {placement}"),
                 Edit::LostPops(lost_pops) => format!("set {name}: {lost_pops} lost pops"),
                 Edit::Set(set) | Edit::Resize(set) => {

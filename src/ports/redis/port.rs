@@ -3,7 +3,8 @@
 use super::run::{Local, Runner, id_of};
 use super::session::{Host, Sessions};
 use crate::limits::REDIS_REPLACED_KEYS_MIN;
-use gtstore_node::{Isolation, Node};
+use gtstore_node::{Isolation, Node, RedisPorts};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
 use gtstore_protocol::wire::local::LocalRequest;
@@ -109,6 +110,14 @@ impl Host for NodeHost<'_> {
 
     fn redis_addr(&self, peer: NodeId) -> Option<&str> {
         self.0.redis_addr_of(peer)
+    }
+
+    fn redis_ports(&self, peer: NodeId) -> Option<&RedisPorts> {
+        self.0.redis_ports_of(peer)
+    }
+
+    fn is_planted(&self, mutant: Mutant) -> bool {
+        self.0.is_planted(mutant)
     }
 
     fn estimate_keys(&self, keyspace: KeyspaceId) -> (u64, u64) {

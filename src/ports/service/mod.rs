@@ -52,7 +52,7 @@ use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Requ
 use gtstore_protocol::wire::codec::{DecodeError, Writer};
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::hello::{Hello, Role};
-use gtstore_protocol::wire::local::{self, ChannelEvent, Flushed, KeyPage, LocalRequest};
+use gtstore_protocol::wire::local::{self, ChannelEvent, FailedOver, Flushed, KeyPage, LocalRequest};
 use gtstore_protocol::wire::relay::{RelayReply, RelayRequest};
 use gtstore_protocol::wire::watch::{WatchReply, WatchRequest};
 use relayed::Relayed;
@@ -389,6 +389,11 @@ impl Service {
     /// The node has answered a flush of the Redis port.
     pub fn flushed(&mut self, request: RequestId, outcome: Flushed) {
         self.redis.iter_mut().for_each(|redis| redis.runner.on_flushed(request, outcome));
+    }
+
+    /// The node has answered a failover.
+    pub fn failed_over(&mut self, request: RequestId, outcome: &FailedOver) {
+        self.redis.iter_mut().for_each(|redis| redis.runner.on_failed_over(request, outcome));
     }
 
     /// A leader has woken blocked commands of the Redis port.

@@ -155,9 +155,11 @@ impl KeyspaceCall {
             Edit::Delete => Some(Order::Delete { origin }),
             Edit::Rename(new) => (new != name).then(|| Order::Rename(new.clone())),
             Edit::Set(_) | Edit::Resize(_) | Edit::Limit(_) | Edit::Place(_) | Edit::LostPops(_) => None,
-            Edit::AcceptLoss(_) | Edit::Seal(_) | Edit::DeleteSealed { .. } | Edit::RenameSealed { .. } => {
-                None
-            }
+            Edit::AcceptLoss(_)
+            | Edit::Seal(_)
+            | Edit::DeleteSealed { .. }
+            | Edit::RenameSealed { .. }
+            | Edit::Lead(_) => None,
         };
         let seal = Edit::Seal(before.name.clone());
         let request = if order.is_some() { &seal } else { edit }.request(before.id);

@@ -79,6 +79,7 @@ impl Ages {
         if old.level != new.level
             || old.resize != new.resize
             || old.homes != new.homes
+            || old.chosen_leaders != new.chosen_leaders
             || old.managers != new.managers
             || old.machines != new.machines
             || old.states != new.states

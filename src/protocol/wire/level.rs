@@ -52,8 +52,8 @@ pub(super) const SERVERS: Wrapper =
 /// the leaders. Clients get it too.
 pub(super) const STATES: Wrapper =
     Wrapper { format: 260, is_needed: has_states, write: write_states, read: read_states, ..SHARED };
-/// The outer layer of the table with all fields that level 12 adds: the keyspaces that return lost pops. Clients get it
-/// too.
+/// The outer layer of the table with all fields that level 12 adds: the keyspaces that return lost pops, and the chosen
+/// leaders. Clients get it too.
 pub(super) const TWELVE: Wrapper =
     Wrapper { format: 261, is_needed: has_twelve, write: write_twelve, read: read_twelve, ..SHARED };
 
@@ -137,11 +137,12 @@ fn are_homes_valid(Table { homes, sectors, keyspaces, resize, .. }: &Table) -> b
 }
 
 fn has_twelve(table: &Table) -> bool {
-    !table.returning.is_empty()
+    !(table.returning.is_empty() && table.chosen_leaders.is_empty())
 }
 
 fn write_twelve(table: &Table, out: &mut Writer) {
     Field::<List<KEYSPACES_MAX>>::write(&Vec::from_iter(table.returning.iter().copied()), out);
+    Field::<Ascending<KEYSPACES_MAX>>::write(&table.chosen_leaders, out);
 }
 
 fn read_twelve(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError> {
@@ -151,6 +152,7 @@ fn read_twelve(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError
         return Err(DecodeError::Invalid("lost pops"));
     }
     table.returning = returning.into_iter().collect();
+    table.chosen_leaders = Field::<Ascending<KEYSPACES_MAX>>::read(reader, "chosen leaders")?;
     let is_valid = table.level >= Level::TWELVE && has_twelve(table);
     if is_valid { Ok(()) } else { Err(DecodeError::Invalid("fields of level 12")) }
 }

@@ -27,6 +27,15 @@ pub enum LocalRequest {
     Wait(Vec<WaitNote>),
     /// Have the manager create this strong keyspace. There is no reply: the keyspace appears in a later table.
     Keyspace(String, Durability, Placement),
+    /// Have the manager make another owner the leader of this keyspace.
+    Failover {
+        /// The id for the reply.
+        request: RequestId,
+        /// The keyspace.
+        keyspace: KeyspaceId,
+        /// The node that is not to lead any more.
+        from: NodeId,
+    },
     /// Have the manager replace this strong keyspace by an empty one.
     Flush {
         /// The id for the reply.
@@ -36,6 +45,21 @@ pub enum LocalRequest {
         /// The name by which the client knows the keyspace. The flush is declined if it has another by now.
         name: String,
     },
+}
+
+/// The reply to [`LocalRequest::Failover`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum FailedOver {
+    /// This node's table has the new leader.
+    Done,
+    /// This node already waits for a failover of the keyspace.
+    InProgress,
+    /// No other owner is fit to lead, and has a Redis port.
+    NoSuccessor,
+    /// The leader stays, for this reason.
+    Refused(String),
+    /// The manager has not answered, and may yet move the leader.
+    Unknown,
 }
 
 /// The reply to [`LocalRequest::Flush`].

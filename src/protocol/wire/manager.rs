@@ -85,6 +85,9 @@ pub enum NodeToManager {
     /// Replace this keyspace by an empty one, provided that its writes have been stopped ever since the epoch `seal`.
     /// The request is not repeated.
     Flush { keyspace: KeyspaceId, seal: Epoch },
+    /// Make this node the leader of this keyspace, for SENTINEL FAILOVER. The answer is a table with that choice, or
+    /// `LeaderRefused`. It is not repeated, and is sent only from protocol level 12 on.
+    WantLeader { keyspace: KeyspaceId, node: NodeId },
     /// Shards of a `sync` keyspace that this node would lead have lost a majority of their copies. Repeated with each
     /// report until the table records the loss. Sent from protocol level 11 on.
     Lost { keyspace: KeyspaceId, copies: LostCopies },
@@ -175,6 +178,8 @@ pub enum ManagerToNode {
         /// The sender's wall clock.
         wall: WallMs,
     },
+    /// Refuses a `WantLeader`.
+    LeaderRefused { keyspace: KeyspaceId, text: String },
     /// The reply to `WantSeal`.
     Sealed {
         keyspace: KeyspaceId,
@@ -210,6 +215,7 @@ messages! {
         0x8e => WantFlush { keyspace, seen },
         0x8f => WantSeal { keyspace, name: Max<KEYSPACE_NAME_BYTES_MAX> },
         0x90 => Flush { keyspace, seal },
+        0xb9 => WantLeader { keyspace, node },
         0x9d => Memory(memory),
         0x9e => Machine { name: Address },
         0x9f => Lost { keyspace, copies },
@@ -226,6 +232,7 @@ messages! {
         0x99 => Time { asked, wall },
         0x9a => Flushed { keyspace, is_replaced },
         0x9b => Sealed { keyspace, seal },
+        0xba => LeaderRefused { keyspace, text: Clipped<TEXT_BYTES_MAX> },
     }
 }
 

@@ -153,6 +153,7 @@ fn decode_plain(bytes: Bytes) -> Result<Table, DecodeError> {
         resize: Default::default(),
         homes: Default::default(),
         leaders: Default::default(),
+        chosen_leaders: BTreeMap::new(),
         sectors,
         staged,
         holders: Default::default(),

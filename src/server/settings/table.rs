@@ -204,6 +204,10 @@ table! {
         "an extra address that answers only Sentinel commands, which the Redis port also answers. If you give no \
          port, nodes on the ports 7401 to 7421 use 26379 to 26399, and others use a free port")
         .told("off");
+    SENTINEL_LOGIN = node("sentinel-login", Choice(&["on", "off"]),
+        "whether the port of `--sentinel` needs a login in a secure cluster. With off, anyone who reaches that port \
+         learns the nodes' addresses, but cannot read keys or move the master")
+        .usually(Usual::Word("on"));
     REDIS_SENTINEL = node("redis-sentinel", List("NAME[,...]|off", master_names),
         "the master names that Sentinel clients may ask for. Give all nodes the same names")
         .told("mymaster");

@@ -127,7 +127,7 @@ fn run_once(
     if let Some(first) = first {
         put_by(&mut files, &first)?;
     }
-    let options = settings.node_options(bound, redis.addr, &files)?;
+    let options = settings.node_options(bound, (redis.addr, redis.sentinel_addr), &files)?;
     files.keep_reserve(settings.disk.quota_bytes, options.disk_reserve_bytes);
     // Apply a secure cluster's limits on unauthenticated connections already during recovery.
     net.set_closed(access.list().mode.is_closed());
@@ -491,6 +491,7 @@ impl Process<'_> {
             Output::Page { request, page } => server.service.listed(now, *request, page.clone()),
             Output::Names { request, names } => server.service.named(now, *request, names),
             Output::Channels(events) => server.service.heard(events.clone()),
+            Output::FailedOver { request, outcome } => server.service.failed_over(*request, outcome),
             Output::Flushed { request, outcome } => server.service.flushed(*request, *outcome),
             Output::Woken(waiters) => server.service.woken(waiters),
             Output::Reaped { .. } => {}

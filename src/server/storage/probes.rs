@@ -1,14 +1,17 @@
 //! Answers `/healthz` and `/readyz` while the node reads its log back, which can take minutes.
 //!
 //! A thread borrows the sockets for that time. Every other HTTP request is kept for the first turn of the event loop,
-//! which checks its login. Native and Redis connections wait in their accept queues.
+//! which checks its login. Native connections wait in their accept queue. Redis connections wait only briefly, and are
+//! then closed, so that a Sentinel client asks another node.
 
+use crate::limits::{RECOVERY_REDIS_LOOK, RECOVERY_REDIS_WAIT};
 use gtstore_net::sockets::{AuthEvent, Net, NetEvent};
 use gtstore_ports::gateway::answer_while_recovering;
 use gtstore_protocol::types::ConnId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 /// Ends the thread when it is dropped, also by a panic.
 struct Ending<'a>(&'a AtomicBool, Arc<mio::Waker>);
@@ -44,8 +47,13 @@ pub(super) fn answer_during<T>(
 fn answer(net: &mut Net, is_over: &AtomicBool) -> Result<Vec<NetEvent>, String> {
     // A connection is not read again until its request is answered, so it has at most one here.
     let (mut kept, mut events) = (BTreeMap::<ConnId, NetEvent>::new(), Vec::new());
+    let began = Instant::now();
     while !is_over.load(Ordering::SeqCst) {
-        net.poll(None, &mut events).map_err(|error| format!("cannot poll sockets: {error}"))?;
+        if began.elapsed() >= RECOVERY_REDIS_WAIT {
+            net.close_waiting_redis();
+        }
+        net.poll(Some(RECOVERY_REDIS_LOOK), &mut events)
+            .map_err(|error| format!("cannot poll sockets: {error}"))?;
         for event in events.drain(..) {
             match event {
                 NetEvent::Asked { conn, request: Ok(ref request) }

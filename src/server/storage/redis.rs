@@ -32,6 +32,7 @@ pub(super) struct Settings {
     is_cluster: bool,
     /// The separate port on which the node acts only as a Redis Sentinel.
     sentinel: Port,
+    sentinel_needs_login: bool,
     /// The names of Sentinel's masters; none if the node is no sentinel.
     master_names: Vec<String>,
 }
@@ -48,6 +49,7 @@ impl Settings {
         let settings = Self {
             is_cluster: values.is(&table::REDIS_CLUSTER, "on"),
             sentinel: if has_sentinel { Port::of(values, &table::SENTINEL, native)? } else { Port::Off },
+            sentinel_needs_login: values.is(&table::SENTINEL_LOGIN, "on"),
             master_names,
             port: Port::of(values, &table::REDIS, native)?,
             advertise: values.addr(&table::ADVERTISE_REDIS),
@@ -68,7 +70,10 @@ impl Settings {
 
     /// Checks that the clients of the sentinel's port can reach the master that it names.
     fn check_sentinel(&self) -> Result<(), String> {
-        let Some(sentinel) = self.sentinel.addr(0) else { return Ok(()) };
+        let Some(sentinel) = self.sentinel.addr(0) else {
+            let why = "--sentinel-login off needs --sentinel: the Redis port always needs a login";
+            return if self.sentinel_needs_login { Ok(()) } else { Err(why.to_owned()) };
+        };
         let why = match self.port.addr(0) {
             _ if self.master_names.is_empty() => "--sentinel and --redis-sentinel off do not go together",
             None => "--sentinel and --redis off do not go together: a sentinel names a Redis port",
@@ -105,6 +110,23 @@ impl Settings {
         }
     }
 
+    /// Where the clients of other nodes reach the sentinel's port. That is unknown behind a port mapping.
+    fn sentinel_advertised(
+        &self,
+        (redis, sentinel): (SocketAddr, SocketAddr),
+        outer: &str,
+    ) -> Option<String> {
+        let advertised = self.advertised(redis, outer);
+        let is_mapped = !advertised.ends_with(&format!(":{}", redis.port()));
+        let has_same_host = sentinel.ip().is_unspecified() || sentinel.ip() == redis.ip();
+        let addr = if has_same_host {
+            format!("{}:{}", host_of(&advertised), sentinel.port())
+        } else {
+            sentinel.to_string()
+        };
+        (!is_mapped).then_some(addr)
+    }
+
     /// Pins the bound addresses, so that an in-process restart reuses them.
     pub(super) fn stay_at(&mut self, redis: &Redis) {
         self.port = redis.bound.map_or(Port::Off, Port::Exact);
@@ -120,6 +142,8 @@ pub(super) struct Redis {
     pub(super) sentinel: Option<SocketAddr>,
     /// The address that is advertised to Redis clients; `None` if the port is off.
     pub(super) addr: Option<String>,
+    /// The address of the sentinel's own port that is advertised.
+    pub(super) sentinel_addr: Option<String>,
 }
 
 impl Redis {
@@ -141,6 +165,11 @@ impl Redis {
         let sentinel = sentinel
             .map_err(|error| format!("{CANNOT_LISTEN} as a sentinel: {error}; choose another --sentinel"))?;
         let addr = bound.map(|bound| settings.advertised(bound, outer));
+        let sentinel_addr = bound.zip(sentinel).and_then(|both| settings.sentinel_advertised(both, outer));
+        let (names, needs_login) = (settings.master_names.clone(), settings.sentinel_needs_login);
+        if let Some(bound) = sentinel.filter(|_| !needs_login) {
+            net.allow_guests(bound);
+        }
         let chance = || random::id().map_err(|error| format!("no random numbers: {error}"));
         let (durability, order, pid) = (settings.durability, settings.order, std::process::id());
         let options = session::Options {
@@ -149,7 +178,7 @@ impl Redis {
             durability,
             order,
             is_cluster: settings.is_cluster,
-            sentinel: SentinelOptions { names: settings.master_names.clone(), bound: sentinel },
+            sentinel: SentinelOptions { names, bound: sentinel, needs_login },
             pid,
             run_id: chance()?,
         };
@@ -160,7 +189,7 @@ impl Redis {
         });
         let usage = Usage { cpu_us: clock::process_cpu_us, resident_bytes: process::resident_bytes };
         let port = redis::Port::new(Sessions::new(options, clock::mono()), runner, usage);
-        Ok(Self { port, bound, sentinel, addr })
+        Ok(Self { port, bound, sentinel, addr, sentinel_addr })
     }
 }
 

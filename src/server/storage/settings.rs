@@ -179,7 +179,7 @@ impl Settings {
     pub(super) fn node_options(
         &self,
         bound: SocketAddr,
-        redis_addr: Option<String>,
+        (redis_addr, sentinel_addr): (Option<String>, Option<String>),
         files: &Files,
     ) -> Result<node::Options, String> {
         let total =
@@ -194,6 +194,7 @@ impl Settings {
             addr: self.advertised(bound),
             client_addr: self.client_addr(bound),
             redis_addr,
+            sentinel_addr,
             boot_id: self.node.boot_id ^ files.mount_id(),
             disk_reserve_bytes,
             segment_bytes,
@@ -241,6 +242,7 @@ fn given_options(values: &Values) -> node::Options {
         addr: String::new(),
         client_addr: None,
         redis_addr: None,
+        sentinel_addr: None,
         disk_reserve_bytes: 0,
         segment_bytes: 0,
         garbage_bytes: 0,
@@ -332,6 +334,7 @@ mod tests {
             ("--redis 7379", "--redis"),
             ("--advertise-redis 0.0.0.0:1", "--advertise-redis"),
             ("--sentinel 26379", "--sentinel"),
+            ("--sentinel-login off", "needs --sentinel"),
             ("--sentinel 127.0.0.1 --redis off", "--redis off"),
             ("--sentinel 127.0.0.1 --redis-sentinel off", "--redis-sentinel off"),
             ("--sentinel 0.0.0.0", "beyond loopback"),

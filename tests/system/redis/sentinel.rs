@@ -3,12 +3,13 @@
 use super::client::{Client, Value, addr_of, encode};
 use crate::common::cluster::Cluster;
 use crate::common::process::{Port, Process, Server};
-use crate::common::secure::printed;
+use crate::common::secure::{gtstore, printed};
 use crate::common::{Timer, block_of, installed, wait_until};
 use crate::http::addr_of as http_addr_of;
 use crate::http::client::Http;
 use gtstore::client::Target;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 const NODE_ARGS: [&str; 3] = ["--sentinel", "127.0.0.1", "--allow-fault-injection"];
@@ -20,8 +21,10 @@ fn sentinel(cluster: &mut Cluster, at: usize) -> Client {
 
 /// The master's address, if the node names one.
 fn named(client: &mut Client) -> Option<String> {
-    let Value::Array(words) = client.run("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster") else { return None };
-    Some(format!("{}:{}", words[0].text(), words[1].text()))
+    // The other commands would end the connection if it names none.
+    let masters = client.run("SENTINEL MASTERS");
+    let Value::Array(fields) = masters.items().first()? else { return None };
+    Some(format!("{}:{}", fields[3].text(), fields[5].text()))
 }
 
 /// Waits until these nodes name the first of them, and returns its position. They may agree on another for a moment.
@@ -33,6 +36,10 @@ fn agreed(cluster: &mut Cluster, nodes: &[usize]) -> usize {
 
 fn id_of(node: &mut Server) -> u32 {
     node.process().said.after(": node ").split(' ').next().unwrap().parse().unwrap()
+}
+
+fn failover(cluster: &Cluster, args: &[&str]) -> std::process::Output {
+    gtstore(&[("GTSTORE_MANAGER", &cluster.manager.addr())], &[&["cluster", "failover"], args].concat(), "")
 }
 
 /// Three nodes with a key in database 0, their master, and the two others in the order in which they succeed it.
@@ -184,6 +191,67 @@ fn in_a_secure_cluster_a_sentinel_needs_a_login_but_no_right() {
     assert!(redis.ask("PSUBSCRIBE *").starts_with("-NOPERM"));
     assert_eq!(apart.ask("PSUBSCRIBE *"), r#"["psubscribe", "*", 1]"#);
     assert!(redis.ask("SUBSCRIBE +switch-master +replica-reconf-done").starts_with("[\"subscribe\""));
+}
+
+#[test]
+fn a_sentinel_without_a_login_names_the_master_and_does_nothing_that_needs_a_right() {
+    let mut cluster = Cluster::secure(1, 1);
+    cluster.ok(&["security", "close", "--allow-plain"]);
+    cluster.nodes[0].stop();
+    cluster.nodes[0].add_args(&["--sentinel", "127.0.0.1", "--sentinel-login", "off"]);
+    cluster.start_node(0);
+    cluster.settle();
+
+    let mut apart = sentinel(&mut cluster, 0);
+    assert_eq!(named(&mut apart), Some(addr_of(&mut cluster.nodes[0])));
+    assert!(apart.ask("HELLO 2").contains("sentinel"));
+    for command in ["SENTINEL FAILOVER mymaster", "CLIENT LIST", "ACL USERS", "CLIENT TRACKING ON BCAST"] {
+        assert!(apart.ask(command).starts_with("-NOAUTH"), "{command}");
+    }
+    assert_eq!(apart.ask("PSUBSCRIBE *"), r#"["psubscribe", "*", 1]"#);
+    assert!(Client::of(&mut cluster.nodes[0]).ask("SENTINEL MASTERS").starts_with("-NOAUTH"));
+}
+
+#[test(timed)]
+fn the_master_is_moved_under_load_and_every_increment_counts_once() {
+    let (mut cluster, master, others) = serving();
+    let (mut listeners, old) = (listeners(&mut cluster, &others), addr_of(&mut cluster.nodes[master]));
+    let (id, count, ends) = (id_of(&mut cluster.nodes[master]), AtomicUsize::new(0), AtomicBool::new(false));
+    let writers: Vec<_> = cluster.nodes.iter_mut().map(Client::of).collect();
+    let goes_on = || {
+        let before = count.load(Ordering::Relaxed);
+        wait_until("more increments", || (count.load(Ordering::Relaxed) > before + 30).then_some(()));
+    };
+    let moves = |cluster: &mut Cluster, listeners: &mut [Client]| {
+        goes_on();
+        assert_eq!(sentinel(cluster, others[1]).ask("SENTINEL FAILOVER mymaster"), "OK");
+        let new = addr_of(&mut cluster.nodes[others[0]]);
+        all_hear(listeners, &old, &new);
+        goes_on();
+        let said = printed(failover(cluster, &["--to", &id.to_string(), "-o", "plain"]));
+        assert_eq!(said.trim_end(), format!("OK\tredis-0\t{id}"));
+        all_hear(listeners, &new, &old);
+        goes_on();
+    };
+    std::thread::scope(|scope| {
+        for mut writer in writers {
+            let (count, ends) = (&count, &ends);
+            scope.spawn(move || {
+                while !ends.load(Ordering::Relaxed) {
+                    assert!(writer.ask("INCR n").parse::<usize>().is_ok());
+                    count.fetch_add(1, Ordering::Relaxed);
+                }
+            });
+        }
+        let outcome = catch_unwind(AssertUnwindSafe(|| moves(&mut cluster, &mut listeners)));
+        ends.store(true, Ordering::Relaxed);
+        outcome.unwrap();
+    });
+    assert_eq!(Client::connect(&old).unwrap().ask("INCRBY n 0"), count.into_inner().to_string());
+
+    others.iter().for_each(|&at| cluster.nodes[at].kill());
+    let is_refused = || failover(&cluster, &[]).status.code() == Some(4);
+    wait_until("a refusal", || is_refused().then_some(()));
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! Subscriptions end with the right to them.
 
-use super::Closed;
+use super::{Closed, bearer};
+use crate::http::client::Http;
 use crate::redis::pubsub::next;
+use serde_json::json;
 
 #[test]
 fn a_subscriber_is_closed_when_it_loses_the_right_to_one_of_its_channels() {
@@ -48,8 +50,24 @@ fn notifications_are_turned_on_by_an_operator_or_by_a_writer_of_the_whole_databa
 #[test]
 fn a_publisher_cannot_announce_another_master() {
     let mut closed = Closed::new();
-    let token = closed.user("ann", &["write @channels/*"]);
+    let token =
+        closed.user("ann", &["write @channels/*", "role scripts", "read redis-0/*", "write redis-0/*"]);
     let mut client = closed.redis(&token);
     assert_eq!(client.ask("PUBLISH news hello"), "0");
-    assert!(client.ask("PUBLISH +switch-master elsewhere").starts_with("-NOPERM"));
+    let mut http = Http::to(&closed.http[0]);
+    for channel in ["+switch-master", "+reboot", "+sentinel", "+slave", "-sdown"] {
+        for command in ["PUBLISH", "SPUBLISH"] {
+            let words = [command, channel, "elsewhere"];
+            let script = ["EVAL", "return redis.call(unpack(ARGV))", "0", command, channel, "elsewhere"];
+            let mut replies = vec![client.call(&words).unwrap(), client.call(&script).unwrap()];
+            assert_eq!(client.ask("MULTI"), "OK");
+            replies.push(client.call(&words).unwrap());
+            assert!(client.ask("EXEC").starts_with("-EXECABORT"));
+            assert!(replies.iter().all(|it| it.to_string().contains("role cluster")), "{command} {channel}");
+            let body = json!({ "commands": [words] }).to_string();
+            let answer = http.ask("POST", "/v1/redis", &bearer(&token), body.as_bytes());
+            assert_eq!(answer.json()["needs"], "role cluster");
+        }
+    }
+    assert!(client.ask("SENTINEL FAILOVER mymaster").ends_with("role cluster"));
 }

@@ -49,6 +49,7 @@ pub(super) fn to_manager() -> Vec<(&'static str, NodeToManager)> {
         ),
         ("", NodeToManager::WantFlush { keyspace: KeyspaceId(92), seen: WallMs(93) }),
         ("", NodeToManager::WantSeal { keyspace: KeyspaceId(92), name: "redis-0".to_owned() }),
+        ("", NodeToManager::WantLeader { keyspace: KeyspaceId(92), node: NodeId(95) }),
         ("", NodeToManager::Flush { keyspace: KeyspaceId(92), seal: Epoch(94) }),
         ("", NodeToManager::Lost { keyspace: KeyspaceId(94), copies: lost_copies() }),
         ("", NodeToManager::Machine { name: "worker-1".to_owned() }),
@@ -71,6 +72,7 @@ pub(super) fn from_manager() -> Vec<(&'static str, ManagerToNode)> {
         ("", ManagerToNode::Changes(changes())),
         ("", ManagerToNode::OfferTable),
         ("", ManagerToNode::Time { asked: Instant(90), wall: WallMs(91) }),
+        ("", ManagerToNode::LeaderRefused { keyspace: KeyspaceId(92), text: "it is away".to_owned() }),
         ("", ManagerToNode::Sealed { keyspace: KeyspaceId(92), seal: Some(Epoch(94)) }),
         ("", ManagerToNode::Flushed { keyspace: KeyspaceId(92), is_replaced: true }),
     ]

@@ -222,7 +222,7 @@ family!(
     Compare(CompareReply: Sums, Differ, Listing, Objects),
     Reap(ReapReply: Agreed, FenceRaised),
     Cluster(ClusterReply: Introduced, Posted, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr, Woken, Names,
-        ClusterTime)
+        ClusterTime, RedisPorts)
 );
 family!(NodeToManager {
     Join,
@@ -243,6 +243,7 @@ family!(NodeToManager {
     Memory,
     WantFlush,
     WantSeal,
+    WantLeader,
     Flush
 });
 family!(ManagerToNode {
@@ -255,6 +256,7 @@ family!(ManagerToNode {
     Changes,
     OfferTable,
     Time,
+    LeaderRefused,
     Sealed,
     Flushed
 });

@@ -216,6 +216,13 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
             }),
         ),
         ("", PeerReply::Cluster(ClusterReply::RedisAddr(Some("host:7379".to_owned())))),
+        (
+            "",
+            PeerReply::Cluster(ClusterReply::RedisPorts {
+                redis: Some("host:7379".to_owned()),
+                sentinel: Some("host:26379".to_owned()),
+            }),
+        ),
         ("", PeerReply::Stepped(steps::replies())),
         ("", PeerReply::Scanned(page())),
         ("", PeerReply::Returned),

@@ -28,6 +28,9 @@ impl World {
             }
             Output::Channels(events) => _ = self.call_service(proc, |service, _| service.heard(events)),
             Output::Woken(waiters) => _ = self.call_service(proc, |service, _| service.woken(&waiters)),
+            Output::FailedOver { request, outcome } => {
+                self.call_service(proc, |service, _| service.failed_over(request, &outcome));
+            }
             Output::Flushed { request, outcome } => {
                 self.call_service(proc, |service, _| service.flushed(request, outcome));
             }

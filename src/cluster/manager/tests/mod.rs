@@ -8,6 +8,7 @@ mod flush;
 mod invariants;
 mod joins;
 mod keyspaces;
+mod leaders;
 mod losses;
 mod machines;
 mod resize;

@@ -120,16 +120,27 @@ struct Peer {
     restored: Option<Incarnation>,
     /// The foreground link is open, but no introduction has been accepted on it yet.
     is_unmet: bool,
-    redis_port: RedisPort,
+    /// What the peer has last said of its Redis ports. It is kept while the peer is down.
+    redis_ports: Option<RedisPorts>,
+    told: Told,
 }
 
-/// What a peer has said of its Redis port since the foreground link last broke. A restart may change it.
-#[derive(PartialEq, Eq, Debug)]
-pub enum RedisPort {
-    Unknown,
-    Off,
-    /// Redis clients reach it at this `HOST:PORT`.
-    At(String),
+/// Where Redis clients reach a node, each as `HOST:PORT`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RedisPorts {
+    /// The Redis port, unless it is off.
+    pub redis: Option<String>,
+    /// The port that is only a sentinel, if there is one.
+    pub sentinel: Option<String>,
+}
+
+/// Which of its [`RedisPorts`] a peer has told since the foreground link last broke. A restart may change them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Told {
+    Nothing,
+    /// All that a peer tells below level 12.
+    RedisPort,
+    BothPorts,
 }
 
 impl Peer {
@@ -156,7 +167,8 @@ impl Peer {
             last_life: None,
             restored: None,
             is_unmet: false,
-            redis_port: RedisPort::Unknown,
+            redis_ports: None,
+            told: Told::Nothing,
         }
     }
 
@@ -286,7 +298,7 @@ impl Peers {
                     peer.liveness.lose(now);
                 }
                 if !peer.is_presumed() {
-                    peer.redis_port = RedisPort::Unknown;
+                    peer.told = Told::Nothing;
                 }
             }
             Lane::Bulk => peer.bulk_up = up && peer.has_bulk,
@@ -527,14 +539,18 @@ impl Peers {
     }
 
     /// Records where a peer answers the Redis protocol, if anywhere.
-    pub fn note_redis_addr(&mut self, node: NodeId, addr: Option<String>) {
+    pub fn note_redis_ports(&mut self, node: NodeId, ports: RedisPorts, told: Told) {
         if let Some(peer) = self.peers.get_mut(&node) {
-            peer.redis_port = addr.map_or(RedisPort::Off, RedisPort::At);
+            (peer.redis_ports, peer.told) = (Some(ports), told);
         }
     }
 
-    pub fn redis_port(&self, node: NodeId) -> &RedisPort {
-        self.peers.get(&node).map_or(&RedisPort::Unknown, |peer| &peer.redis_port)
+    pub fn redis_ports(&self, node: NodeId) -> Option<&RedisPorts> {
+        self.peers.get(&node)?.redis_ports.as_ref()
+    }
+
+    pub fn told(&self, node: NodeId) -> Told {
+        self.peers.get(&node).map_or(Told::Nothing, |peer| peer.told)
     }
 
     /// Peers whose foreground link is open, in id order.

@@ -90,6 +90,8 @@ pub struct Cluster {
     pub drained: BTreeSet<(u32, KeyspaceId)>,
     /// The latest report of a loss.
     pub lost: Option<LostCopies>,
+    /// The leader for which a node has last asked the manager.
+    pub wanted_leader: Option<NodeId>,
     pub calls: u64,
     pub results: BTreeMap<RequestId, DataResult>,
     pub stepped: BTreeMap<RequestId, StepReply>,
@@ -113,8 +115,12 @@ impl Host {
         // from a snapshot would repeat an incarnation.
         let chance = u128::from(id) + u128::from(boot_id - 1) * 0x9e37_79b9_7f4a_7c15;
         let (addr, redis_addr) = (format!("node{id}"), Some(format!("node{id}:6379")));
-        let node =
-            Node::open(&mut disk, Options { chance, boot_id, addr, redis_addr, ..common.clone() }).unwrap();
+        let sentinel_addr = Some(format!("node{id}:26379"));
+        let node = Node::open(
+            &mut disk,
+            Options { chance, boot_id, addr, redis_addr, sentinel_addr, ..common.clone() },
+        )
+        .unwrap();
         Self {
             node,
             disk,
@@ -177,6 +183,7 @@ impl Cluster {
             resized: BTreeMap::new(),
             stepped: BTreeMap::new(),
             lost: None,
+            wanted_leader: None,
             page: None,
             backup: None,
             published: Vec::new(),
@@ -400,6 +407,7 @@ impl Cluster {
             | Output::Page { .. }
             | Output::Names { .. }
             | Output::Flushed { .. }
+            | Output::FailedOver { .. }
             | Output::Channels(_)
             | Output::Woken(_)
                 if let Some(for_ports) = &mut self.host(id).for_ports =>
@@ -443,6 +451,7 @@ impl Cluster {
             Output::Manager(NodeToManager::AskTime(asked)) => {
                 self.send(own, Input::Manager(ManagerToNode::Time { asked, wall: self.now().wall }));
             }
+            Output::Manager(NodeToManager::WantLeader { node, .. }) => self.wanted_leader = Some(node),
             Output::Manager(NodeToManager::Lost { copies, .. }) => self.lost = Some(copies),
             Output::Manager(NodeToManager::Streamed(arrived)) => {
                 self.has_arrived |= arrived.iter().any(|it| self.is_running(it));

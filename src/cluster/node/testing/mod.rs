@@ -22,6 +22,7 @@ pub fn options(addr: &str) -> Options {
         addr: addr.to_owned(),
         client_addr: None,
         redis_addr: None,
+        sentinel_addr: None,
         machine: String::new(),
         zone: String::new(),
         weight: 100,

@@ -16,7 +16,7 @@ const MODULES: &str =
 const REPLICATION: &str = "GTStore replicates by itself, and is no master or replica of a Redis; move data with \
                            `gtstore import` and `gtstore export`";
 const FAILOVER: &str = "GTStore fails over by itself, and its sentinels have nothing to administer; the masters' names \
-                        are the nodes' `--redis-sentinel`";
+                        are the nodes' `--redis-sentinel`, and SENTINEL FAILOVER moves a master";
 
 /// The commands that are left out, by their reason. A subcommand is written as in the table.
 const LEFT_OUT: &[(&str, &str)] = &[
@@ -27,10 +27,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     (MODULES, "module|load module|loadex module|unload"),
     (MODULES, "vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim"),
     (REPLICATION, "psync replconf replicaof slaveof sync"),
-    (
-        FAILOVER,
-        "failover sentinel|config sentinel|debug sentinel|failover sentinel|flushconfig sentinel|info-cache",
-    ),
+    (FAILOVER, "failover sentinel|config sentinel|debug sentinel|flushconfig sentinel|info-cache"),
     (FAILOVER, "sentinel|is-master-down-by-addr sentinel|monitor sentinel|pending-scripts sentinel|remove"),
     (FAILOVER, "sentinel|reset sentinel|set sentinel|simulate-failure"),
 ];

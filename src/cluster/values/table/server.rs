@@ -129,6 +129,7 @@ pub(super) const SENTINEL: &[Spec] = &[container("sentinel", SENTINEL_SUBCOMMAND
 
 const SENTINEL_SUBCOMMANDS: &[Spec] = &[
     sentinel("sentinel|ckquorum", 3),
+    sentinel("sentinel|failover", -3).needing(Right::Role(Role::Cluster)),
     sentinel("sentinel|get-master-addr-by-name", 3),
     session("sentinel|help", 2, Own::Help),
     sentinel("sentinel|master", 3),

@@ -240,6 +240,37 @@ fn a_redis_client_is_read_only_so_far_before_its_login_and_only_so_long() {
 }
 
 #[test]
+fn a_guest_stays_without_a_login_and_is_read_only_so_far_between_two_replies() {
+    let (mut server, nobody) = (Side::member(&Authority::new()).0, &mut Side::new());
+    let [open, usual] = [(); 2].map(|()| server.net.listen_redis(LOOPBACK.parse().unwrap()).unwrap());
+    server.net.allow_guests(open);
+    let mut client = Plain::connect(open).unwrap();
+    client.write_all(&[b'x'; 3 * STRANGER_BYTES_MAX]).unwrap();
+    until(&mut server, nobody, "the cap is reached", |server, _| server.redis_bytes() >= STRANGER_BYTES_MAX);
+    let (guest, mut reply) = (server.seen[0].conn().unwrap(), Writer::default());
+    reply.raw(b"+OK\r\n");
+    server.net.send_redis(guest, &mut reply, Flow::Reads);
+    until(&mut server, nobody, "more is read", |server, _| server.redis_bytes() > STRANGER_BYTES_MAX);
+
+    let _silent = Plain::connect(usual).unwrap();
+    let late =
+        server.wait_for(nobody, |server| server.net.unauthenticated.strangers().find(|&it| it != guest));
+    for conn in [guest, late] {
+        lookup(&mut server.net.conns, conn).unwrap().stranger.as_mut().unwrap().due = Instant::now();
+    }
+    until(&mut server, nobody, "the other is closed", |server, _| server.net.find(late).is_none());
+    assert!(server.net.find(guest).is_some() && server.redis_bytes() <= 2 * STRANGER_BYTES_MAX);
+}
+
+#[test]
+fn redis_clients_that_wait_to_be_accepted_can_be_closed() {
+    let mut server = Side::new();
+    let mut client = Plain::connect(server.net.listen_redis(LOOPBACK.parse().unwrap()).unwrap()).unwrap();
+    server.net.with_http_only(Net::close_waiting_redis);
+    assert_eq!(client.read(&mut [0]).unwrap(), 0);
+}
+
+#[test]
 fn the_body_of_a_request_is_read_only_after_its_head_is_admitted() {
     let authority = Authority::new();
     let (mut server, nobody) = (Side::member(&authority).0, &mut Side::new());

@@ -4,7 +4,7 @@ use super::io::Database;
 use super::task::TaskContext;
 use bytes::Bytes;
 use gtstore_protocol::limits::{KEY_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX};
-use gtstore_protocol::types::Key;
+use gtstore_protocol::types::{Key, NodeId};
 use gtstore_protocol::version::{Content, Context};
 use gtstore_protocol::wire::client::{
     Action, Command, Condition, DataResult, KeyResult, Op, Rejection, Status, Transaction, TransactionCall,
@@ -18,7 +18,7 @@ use gtstore_values::single_key::{EMPTY_KEY, Seen};
 #[derive(Debug)]
 pub(super) struct Ask {
     pub(super) database: Database,
-    /// The key as it is stored; empty for a transaction, a scan or a flush.
+    /// The key as it is stored; empty for a transaction, a scan, a flush or a failover.
     pub(super) key: Key,
     pub(super) what: What,
 }
@@ -53,6 +53,10 @@ pub(super) enum What {
     },
     /// Replace the database's keyspace by an empty one.
     Flush,
+    /// Make another node than this one the database's leader.
+    Failover {
+        from: NodeId,
+    },
 }
 
 /// The commands for one key in [`Ask::atomic`].
@@ -69,7 +73,8 @@ pub(super) enum Answer {
     Data(DataResult),
     Page(KeyPage),
     Flushed(Flushed),
-    /// The reply to commands that a task has sent to a single leader; `None` if they cannot be executed that way.
+    /// The finished reply to a failover, or to commands that a task has sent to a single leader. It is `None` if those
+    /// cannot be executed that way.
     Run(Option<Reply>),
 }
 

@@ -267,7 +267,7 @@ impl Flights {
         if is_forbidden { Err(Rejection::ReservedKey) } else { Ok(keyspace) }
     }
 
-    /// Builds the read or write for a pending request. A scan or a flush is queued separately instead.
+    /// Builds the read or write for a pending request. Any other request is queued separately instead.
     fn request(
         &mut self,
         at: usize,
@@ -291,6 +291,10 @@ impl Flights {
             What::Scan { from, ref prefix, count, with_expired } => {
                 let scan = Scan { keyspace, from, count, with_expired };
                 self.others.push_back(LocalRequest::Scan(id, scan, prefix.clone()));
+                return None;
+            }
+            What::Failover { from } => {
+                self.others.push_back(LocalRequest::Failover { request: id, keyspace, from });
                 return None;
             }
             What::Flush => {

@@ -81,6 +81,8 @@ pub enum Job {
     Stale(Database, Call),
     /// Work on the stored scripts, for a connection that has selected this database.
     Script(Database, ScriptJob),
+    /// SENTINEL FAILOVER: another node than this one is to lead the database.
+    Failover(Database, NodeId),
     /// WATCH of these keys.
     Watch(Database, Vec<Bytes>),
     /// EXEC of commands on keys. The reply is an array with one element for each, nil, or an error.

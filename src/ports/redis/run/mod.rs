@@ -8,7 +8,7 @@
 //!
 //! The sessions submit *jobs*. Most jobs are commands on keys, and join a batch as a *run*. Any other job becomes a
 //! *task*: a state machine that names its next requests and is given their answers. A task that cannot do its job hands
-//! it to another kind, with `Next::Become`. There are 16 kinds, and these eleven hand jobs over or receive them:
+//! it to another kind, with `Next::Become`. There are 17 kinds, and these eleven hand jobs over or receive them:
 //!
 //! ```text
 //! MULTI; a blocked read of streams ------------------> Direct <--one key, or the first key exists-- Pop
@@ -51,9 +51,9 @@
 //! a run has one database. `Pop` makes one attempt at a blocking pop, and first tries a run itself. After READONLY, a
 //! GET begins as `Plain`, and another read as `Eventual`.
 //!
-//! The other five kinds never change: `Look` (whether a blocked pop could go on), `WatchKeys` (WATCH), `Wait` (WAIT),
-//! `Scripts` (the stored texts) and `Listing` (SCAN, KEYS, FLUSHDB and the like). `Across` and `Listed` run a `Listing`
-//! inside themselves for a script that lists keys.
+//! The other six kinds never change: `Look` (whether a blocked pop could go on), `WatchKeys` (WATCH), `Wait` (WAIT),
+//! `Failover`, `Scripts` (the stored texts) and `Listing` (SCAN, KEYS, FLUSHDB and the like). `Across` and `Listed` run
+//! a `Listing` inside themselves for a script that lists keys.
 //!
 //! # Files
 //!
@@ -78,6 +78,7 @@
 //! | `pop`, `look`, `shift` | an attempt at a blocking pop; whether an attempt is worthwhile; LMOVE |
 //! | `streams` | XREADGROUP on streams of several groups |
 //! | `watch` | WATCH and WAIT |
+//! | `failover` | SENTINEL FAILOVER |
 //! | `listing` | SCAN, KEYS, DBSIZE, RANDOMKEY and FLUSHDB |
 //! | `eventual` | commands in eventual keyspaces |
 //! | `errors` | the replies for refusals |
@@ -91,6 +92,7 @@ mod batches;
 mod direct;
 mod errors;
 mod eventual;
+mod failover;
 mod flights;
 mod general;
 mod invariants;
@@ -129,6 +131,7 @@ use batches::{Batches, EndedRun, ReplyTo, SendContext, Submission};
 use direct::Direct;
 use errors::UNEXPECTED;
 use eventual::Eventual;
+use failover::Failover;
 use flights::{Failed, Flights, Owner};
 use general::general_task;
 use gtstore_protocol::limits::{FRAME_BYTES_FREE, REDIS_REPLY_BYTES_MAX};
@@ -137,7 +140,7 @@ use gtstore_protocol::memory::Budget;
 use gtstore_protocol::splitmix::SplitMix;
 use gtstore_protocol::types::{Instant, RequestId};
 use gtstore_protocol::wire::client::{DataReply, DataResult, Rejection};
-use gtstore_protocol::wire::local::{Flushed, KeyPage, LocalRequest};
+use gtstore_protocol::wire::local::{FailedOver, Flushed, KeyPage, LocalRequest};
 use gtstore_protocol::wire::peer::Awaited;
 use gtstore_values::call::Call;
 use gtstore_values::reply::Reply;
@@ -250,6 +253,7 @@ impl Runner {
                 let tasks = self.tasks.iter_mut().filter(|(_, running)| running.job_id.conn == job_id.conn);
                 return tasks.for_each(|(_, running)| running.is_abandoned = true);
             }
+            Job::Failover(database, from) => Ok(Box::new(Failover { database, from })),
             Job::Watch(database, keys) => Ok(Box::new(WatchKeys::new(database, keys))),
             Job::Exec(calls, watched) => Ok(Direct::task(Work { calls, watched, form: Form::Exec })),
         };
@@ -321,6 +325,13 @@ impl Runner {
     pub fn on_flushed(&mut self, request: RequestId, outcome: Flushed) {
         if let Some(Owner::Task { id, place }) = self.flights.finish(request) {
             self.collect(id, place, Ok(Answer::Flushed(outcome)));
+        }
+    }
+
+    /// Takes the node's reply to a failover.
+    pub fn on_failed_over(&mut self, request: RequestId, outcome: &FailedOver) {
+        if let Some(Owner::Task { id, place }) = self.flights.finish(request) {
+            self.collect(id, place, Ok(Answer::Run(Some(failover::reply_to(outcome)))));
         }
     }
 

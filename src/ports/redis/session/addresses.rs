@@ -34,18 +34,28 @@ pub(super) fn reachable(
     local: IpAddr,
 ) -> BTreeMap<NodeId, Address> {
     let (me, local) = (host.id(), local.to_canonical());
-    let machine = |node| {
-        let address = Address::parse(&table.members.get(&node)?.addr)?;
-        (!address.is_loopback()).then_some(address.host)
-    };
     let address_of = |node| {
-        let address = Address::parse(if node == me { &options.addr } else { host.redis_addr(node)? })?;
-        let is_near = local.is_loopback() && machine(node) == machine(me);
-        (is_near || !address.is_loopback()).then_some((node, address))
+        let addr = if node == me { &options.addr } else { host.redis_addr(node)? };
+        Some((node, if_reachable(table, (me, local), node, addr)?))
     };
     let mut nodes: BTreeMap<_, _> = table.present().filter_map(|(node, _)| address_of(node)).collect();
     nodes.entry(me).or_insert_with(|| Address { host: local.to_string(), port: options.bound.port() });
     nodes
+}
+
+/// The address of one of `node`'s ports, if a client that has reached node `me` at `local` can use it.
+pub(super) fn if_reachable(
+    table: &Table,
+    (me, local): (NodeId, IpAddr),
+    node: NodeId,
+    addr: &str,
+) -> Option<Address> {
+    let machine = |node| {
+        let address = Address::parse(&table.members.get(&node)?.addr)?;
+        (!address.is_loopback()).then_some(address.host)
+    };
+    let is_near = local.to_canonical().is_loopback() && machine(node) == machine(me);
+    Address::parse(addr).filter(|address| is_near || !address.is_loopback())
 }
 
 /// A node's id as Redis would write it: 40 hexadecimal digits. Tools show the first few, so the node's number comes

@@ -1,7 +1,8 @@
 //! The sessions' configuration, and what they can ask of their node.
 
 use core::net::SocketAddr;
-use gtstore_node::Isolation;
+use gtstore_node::{Isolation, RedisPorts};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{Key, KeyspaceId, NodeId, Now, Shard};
 use gtstore_values::events::Classes;
@@ -35,9 +36,16 @@ pub struct SentinelOptions {
     pub names: Vec<String>,
     /// The address of the port that is only a sentinel, if there is one.
     pub bound: Option<SocketAddr>,
+    /// Whether that port wants a login in a secure cluster.
+    pub needs_login: bool,
 }
 
 impl SentinelOptions {
+    /// The position of a master's name among `names`.
+    pub(super) fn position_of(&self, word: &[u8]) -> Option<usize> {
+        self.names.iter().position(|name| name.as_bytes() == word)
+    }
+
     /// Whether a client that has connected to `local` is at the sentinel's own port.
     pub(super) fn is_at(&self, local: SocketAddr) -> bool {
         let has_ip = |bound: SocketAddr| bound.ip().is_unspecified() || bound.ip() == local.ip();
@@ -48,7 +56,7 @@ impl SentinelOptions {
 impl Default for SentinelOptions {
     /// The master name `mymaster`, which the examples of Sentinel clients use, and no separate sentinel port.
     fn default() -> Self {
-        Self { names: vec!["mymaster".to_owned()], bound: None }
+        Self { names: vec!["mymaster".to_owned()], bound: None, needs_login: true }
     }
 }
 
@@ -84,6 +92,12 @@ pub trait Host {
 
     /// Where Redis clients reach a peer, if it is healthy and has a Redis port.
     fn redis_addr(&self, peer: NodeId) -> Option<&str>;
+
+    /// What a peer has last said of its Redis ports, even if it is down now.
+    fn redis_ports(&self, peer: NodeId) -> Option<&RedisPorts>;
+
+    /// Whether the node has this planted bug.
+    fn is_planted(&self, mutant: Mutant) -> bool;
 
     /// An estimate of how many keys a keyspace has in the cluster, and how many of them have a TTL.
     fn estimate_keys(&self, keyspace: KeyspaceId) -> (u64, u64);

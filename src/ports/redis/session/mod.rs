@@ -309,17 +309,18 @@ impl Sessions {
                 hub.run(&mut Readers { now: now.mono, sessions, touched, metrics: &mut activity.metrics });
             woken.into_iter().for_each(|conn| self.update(conn, |_| ()));
         }
-        if self.shared.switches.deadline().is_some_and(|due| due <= now.mono) {
-            let Self { sessions, touched, shared: Shared { switches, options, activity, .. }, .. } = self;
-            let mut readers = Readers { now: now.mono, sessions, touched, metrics: &mut activity.metrics };
-            switches.look(host, options, &mut readers);
-        }
         self.shared.tracker.advance(now.mono, host);
         while let Some(conn) = self.next_runnable() {
             // The session is taken out of the map, so that its commands can look at the other sessions.
             let Some(mut session) = self.sessions.remove(&conn) else { continue };
             self.serve(now, host, &mut session);
             self.sessions.insert(conn, session);
+        }
+        // This follows the sessions, so that a new subscriber's master is noted in the turn in which it has subscribed.
+        if self.shared.switches.deadline().is_some_and(|due| due <= now.mono) {
+            let Self { sessions, touched, shared: Shared { switches, options, activity, .. }, .. } = self;
+            let mut readers = Readers { now: now.mono, sessions, touched, metrics: &mut activity.metrics };
+            switches.look(host, options, &mut readers);
         }
         self.shared.tracker.ask_expiries(&mut self.shared.jobs);
         self.shared.jobs.drain(..)
@@ -416,7 +417,7 @@ impl Sessions {
         self.held_bytes -= session.counted_bytes;
         self.shared.waiters.forget(&mut session);
         self.shared.activity.monitors.remove(&conn);
-        self.shared.switches.forget(session.local.ip(), conn);
+        self.shared.switches.forget(session.local, conn);
         if let Some(at) = session.wake_at {
             self.timers.remove(&(at, conn));
         }

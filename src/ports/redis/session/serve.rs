@@ -127,8 +127,7 @@ fn guard(cx: &mut Context<'_>, call: Call) -> Result<Option<Call>, Held> {
         return Err((Request::Call(call), Some(at)));
     }
     let login = commands::login_in(&call).filter(|login| session.multi.is_none() || login.is_none());
-    let subscribes = matches!(call.spec.own(), Some(Own::PubSub(PubSub::Subscribe(_))));
-    let is_allowed = (subscribes && sentinel::may_hear_all(caller, session))
+    let is_allowed = sentinel::allows(caller, session, &cx.shared.options, &call)
         || access::allows(Some(caller), session.next_database(), &call);
     if is_allowed && login.is_none() {
         return Ok(Some(call));
@@ -147,6 +146,14 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     if let Some(refusal) = sentinel::refusal(cx.session, &call) {
         reject(cx, Some(call.spec.name), &refusal);
         return Ok(());
+    }
+    if sentinel::turns_away(cx, &call) {
+        log::debug!(
+            "the Sentinel client at {} is closed, because this node names no master",
+            cx.session.peer
+        );
+        cx.session.drop_requests();
+        return start(cx, Request::End);
     }
     let Some(mut call) = guard(cx, call)? else { return Ok(()) };
     let (now, own) = (cx.now.mono, call.spec.own());
@@ -222,6 +229,7 @@ fn read_own_copy(cx: &Context<'_>, call: &Call) -> Option<Reply> {
 /// is in flight, unless the command is a PUBLISH.
 fn start_own(cx: &mut Context<'_>, call: Call, is_refused: bool) {
     let (name, own) = (call.spec.name, call.spec.own());
+    let is_sentinel = !cx.shared.options.sentinel.names.is_empty();
     let reply = match (own, &mut cx.session.multi) {
         (Some(Own::Exec), _) => match exec(cx, &call) {
             Some(reply) => reply,
@@ -238,6 +246,12 @@ fn start_own(cx: &mut Context<'_>, call: Call, is_refused: bool) {
             }
             Err(reply) => reply,
         },
+        (Some(Own::Sentinel), None) if name == "sentinel|failover" && is_sentinel => {
+            match sentinel::failover(cx, &call.args[2..]) {
+                Ok(job) => return submit(cx, job, (Reach::ALL, about(&call)), Then::Answer),
+                Err(reply) => reply,
+            }
+        }
         (Some(Own::Watch), Some(_)) => Reply::fixed_error("ERR WATCH inside MULTI is not allowed"),
         (Some(Own::Multi), Some(_)) => Reply::fixed_error("ERR MULTI calls can not be nested"),
         (Some(Own::Multi), multi @ None) => {

@@ -273,7 +273,7 @@ impl Shared {
         if !caller.meets(Need::Read(Keys::All)) {
             self.activity.monitors.remove(&session.conn);
         }
-        if !pubsub::may_keep(&caller, session) {
+        if !pubsub::may_keep(&caller, session, &self.options) {
             self.hub.forget(session);
             // Close the connection, so that the client notices that it is no longer subscribed. RESET is exempt: it
             // gets here because it logs out first, and it ends the subscriptions anyway.

@@ -3,6 +3,7 @@
 
 mod batches;
 mod sentinel;
+mod sentinel_clients;
 mod stage;
 mod tracking;
 mod watches;

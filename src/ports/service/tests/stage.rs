@@ -14,7 +14,7 @@ use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Durability, Placement};
 use gtstore_protocol::transport::{NetEvent, RedisEvent, Unsent};
 use gtstore_protocol::types::{ClientId, ConnId, Instant, KeyspaceId, Now};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 pub(super) const REDIS_PORT: u16 = 6379;
@@ -37,6 +37,8 @@ pub(super) struct Stage {
     ports: BTreeMap<u32, Ports>,
     /// What Redis clients have received, and no test has taken.
     received: BTreeMap<ConnId, Vec<u8>>,
+    /// The Redis connections that their nodes have ended.
+    pub(super) ended: BTreeSet<ConnId>,
     /// The last id that was given to a connection or a service. It begins above the cluster's own connections.
     last_id: u64,
 }
@@ -51,13 +53,19 @@ struct Ports {
 impl Stage {
     /// Nodes 1 to 3 own all keys, and lead database 0 in that order.
     pub(super) fn new(nodes: u32) -> Self {
+        Self::planted(nodes, Planted::NONE)
+    }
+
+    /// A stage whose nodes have a planted bug.
+    pub(super) fn planted(nodes: u32, planted: Planted) -> Self {
+        let options = gtstore_node::Options { planted, ..options("") };
         let mut cluster =
-            Cluster::begin_with((nodes, nodes.min(3) as u8), Durability::Sync, options(""), |table| {
+            Cluster::begin_with((nodes, nodes.min(3) as u8), Durability::Sync, options, |table| {
                 table.keyspaces.get_mut(&KeyspaceId::FIRST_STRONG).unwrap().name = "redis-0".to_owned();
             });
         cluster.repairs = true;
-        let (sent, ports, received) = Default::default();
-        let mut stage = Self { cluster, http_room: 1 << 30, sent, ports, received, last_id: 1000 };
+        let (sent, ports, received, ended) = Default::default();
+        let mut stage = Self { cluster, http_room: 1 << 30, sent, ports, received, ended, last_id: 1000 };
         (1..=nodes).for_each(|id| stage.open_ports(id));
         stage
     }
@@ -230,7 +238,8 @@ impl Stage {
         }
         self.call(id, Service::end_turn);
         let service = &mut self.ports.get_mut(&id).unwrap().service;
-        service.flush(|conn, replies, _| {
+        service.flush(|conn, replies, flow| {
+            self.ended.extend((flow == session::ConnAction::End).then_some(conn));
             self.received.entry(conn).or_default().extend(std::mem::take(replies).into_bytes());
             Unsent::default()
         });
@@ -286,6 +295,7 @@ fn pass_on(service: &mut Service, cx: &mut Context<'_>, output: io::Output) {
         io::Output::Reply { conn, request, message } => service.told(cx, conn, request, &message),
         io::Output::Page { request, page } => service.listed(cx.now.mono, request, page),
         io::Output::Names { request, names } => service.named(cx.now.mono, request, &names),
+        io::Output::FailedOver { request, outcome } => service.failed_over(request, &outcome),
         io::Output::Flushed { request, outcome } => service.flushed(request, outcome),
         io::Output::Channels(events) => service.heard(events),
         io::Output::Woken(waiters) => service.woken(&waiters),

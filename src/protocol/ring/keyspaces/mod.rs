@@ -23,7 +23,7 @@ pub use state::{KeyspaceState, SEAL_LIFTED};
 
 use super::{Conflict, Durability, Keyspace, KeyspaceSettings, Level, NameError, Placement, Revision, Table};
 use crate::limits::{FLUSH_DRAINING_MAX, FLUSH_IDS_MAX, KEYSPACE_IDS_MAX, KEYSPACES_MAX, REPLICAS_MAX};
-use crate::types::{Epoch, KeyspaceId};
+use crate::types::{Epoch, KeyspaceId, NodeId};
 use std::fmt;
 
 /// A change of an existing keyspace. Repeating it has no further effect.
@@ -64,6 +64,8 @@ pub enum Edit {
     Limit(KeyspaceLimits),
     /// Change the keyspace's placement. This only [begins](Table::is_redistributing) the relocation.
     Place(Placement),
+    /// Make this owner the leader of a keyspace that is together, whenever it is fit to lead.
+    Lead(NodeId),
     /// Set what becomes of a popped element that may not have reached its client. Sent only from level 12 on.
     LostPops(LostPops),
 }
@@ -188,6 +190,7 @@ impl Table {
             }
             Edit::AcceptLoss(seen) => return self.accept_loss(id, *seen),
             Edit::Place(placement) => return self.place(id, *placement),
+            Edit::Lead(node) => return self.choose_leader(id, *node),
             Edit::LostPops(lost_pops) => return self.set_lost_pops(id, *lost_pops),
             Edit::Seal(name) if *name != before.name => {
                 return Err(KeyspaceError::NotNow(SEAL_LIFTED.to_owned()));
@@ -266,8 +269,8 @@ impl Table {
             && !self.redistributes(id)
     }
 
-    /// Deletes a strong keyspace, and creates an empty one with the same name, settings, limits, home and origin.
-    /// Returns the new id, or `None` unless a flush [may replace](Self::may_replace) the keyspace.
+    /// Deletes a strong keyspace, and creates an empty one with the same name, settings, limits, home, origin
+    /// and chosen leader. Returns the new id, or `None` unless a flush [may replace](Self::may_replace) the keyspace.
     pub fn replace_keyspace(&mut self, id: KeyspaceId) -> Option<KeyspaceId> {
         let keyspace = self.keyspaces.get(&id).filter(|_| self.may_replace(id))?.clone();
         let (successor, limits) = (self.unused_id(true).ok()?, self.limits_of(id));
@@ -280,6 +283,9 @@ impl Table {
         self.returning.extend(returns_pops.then_some(successor));
         if let Some(&home) = self.homes.now.get(&id) {
             self.homes.now.insert(successor, home);
+        }
+        if let Some(&leader) = self.chosen_leaders.get(&id) {
+            self.chosen_leaders.insert(successor, leader);
         }
         Some(successor)
     }
@@ -367,6 +373,7 @@ impl Table {
             | Edit::Set(_)
             | Edit::Resize(_)
             | Edit::Place(_)
+            | Edit::Lead(_)
             | Edit::LostPops(_)
             | Edit::Limit(_) => Err(KeyspaceError::Deleted),
         }

@@ -6,6 +6,7 @@
 //! Keyspaces with N copies take turns among N deals. So several keyspaces use all nodes even if there are fewer groups
 //! than nodes.
 
+mod chosen;
 mod deal;
 #[cfg(test)]
 mod tests;
@@ -76,11 +77,14 @@ impl Leaders {
 
 impl Table {
     /// The holders of a strong shard, in the order in which they are preferred as its leader. Shards of a keyspace that
-    /// have the same holders have the same order.
+    /// have the same holders have the same order. It is rotated so that it begins with an operator's choice, if any.
     pub fn leaders_of(&self, shard: Shard) -> impl Iterator<Item = NodeId> + use<> {
         static NONE: Leaders = Leaders { groups: BTreeMap::new() };
         let leaders = if self.homes.now.contains_key(&shard.0) { &NONE } else { &self.leaders };
-        leaders.order(self.home_sector(shard), shard.0, self.copies_of(shard.0).now.into())
+        let order = || leaders.order(self.home_sector(shard), shard.0, self.copies_of(shard.0).now.into());
+        let chosen = self.chosen_leaders.get(&shard.0);
+        let first = chosen.and_then(|&chosen| order().position(|node| node == chosen)).unwrap_or(0);
+        order().skip(first).chain(order().take(first))
     }
 
     /// Brings the record of leaders up to date, in the table that follows `before`. It changes only with the sectors'
@@ -89,6 +93,7 @@ impl Table {
         if self.level < Level::ELEVEN {
             return;
         }
+        self.drop_void_choices();
         let (served, mut groups) = (before.spread_copies(), BTreeMap::new());
         for n in self.spread_copies() {
             let demand = self.demand(n);

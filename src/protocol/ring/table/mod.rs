@@ -219,6 +219,8 @@ pub struct Table {
     pub homes: Homes,
     /// Who leads the groups of the strong keyspaces that are spread.
     pub leaders: Leaders,
+    /// The leaders that an operator has chosen for keyspaces that are together. It is empty below level 12.
+    pub chosen_leaders: BTreeMap<KeyspaceId, NodeId>,
     /// The owners of each sector. The number of sectors is a power of two.
     pub sectors: Vec<Sector>,
     /// Changes that an operator has staged, in order.
@@ -411,6 +413,7 @@ impl Table {
             resize: Resize::default(),
             homes: Homes::default(),
             leaders: Leaders::default(),
+            chosen_leaders: BTreeMap::new(),
             sectors: vec![Sector::default(); count],
             staged: Vec::new(),
             holders: Holders::default(),

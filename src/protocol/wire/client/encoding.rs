@@ -81,6 +81,7 @@ enums! {
         1 => Delete, 2 => Rename(name: Max<KEYSPACE_NAME_BYTES_MAX>), 3 => Set(settings), 4 => Limit(limits),
         5 => Resize(settings), 6 => Seal(name: Max<KEYSPACE_NAME_BYTES_MAX>), 7 => DeleteSealed { seal, origin },
         8 => RenameSealed { seal, name: Max<KEYSPACE_NAME_BYTES_MAX> }, 9 => AcceptLoss(seen), 10 => Place(placement),
+        12 => Lead(node),
         11 => LostPops(lost_pops),
     }
     LostPops, "policy for lost pops" { 1 => Drop, 2 => Return }

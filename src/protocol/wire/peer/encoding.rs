@@ -118,6 +118,7 @@ messages! {
         0x76 => Introduced(introduction),
         0x7b => Time { asked, wall },
         0x7d => RedisAddr(addr: Optional<Max<ADDR_BYTES_MAX>>),
+        0xbb => RedisPorts { redis: Optional<Max<ADDR_BYTES_MAX>>, sentinel: Optional<Max<ADDR_BYTES_MAX>> },
         0xca => ClusterTime { asked, bounds },
         0xd9 => Names { ticket, names },
         0xdd => Woken(waiters: List<WAIT_NOTES_MAX>),

@@ -507,6 +507,13 @@ pub enum ClusterReply {
     Posted(Receipt),
     /// Where Redis clients reach the sender; `None` if it has no Redis port.
     RedisAddr(Option<String>),
+    /// Takes the place of `RedisAddr` from protocol level 12 on.
+    RedisPorts {
+        /// Where Redis clients reach the sender; `None` if it has no Redis port.
+        redis: Option<String>,
+        /// Where they reach its port that is only a sentinel, if it has one.
+        sentinel: Option<String>,
+    },
     /// The ids of blocked Redis commands that should now retry, in this order.
     Woken(Vec<u64>),
     Table(Bytes),

@@ -5,6 +5,7 @@ use crate::redis::resp::Protocol;
 use crate::redis::run::{DATABASES, Database};
 use crate::redis::session::access;
 use crate::redis::session::host::Host;
+use crate::redis::session::sentinel;
 use crate::redis::session::state::{Choices, Context, LoginState, Session};
 use crate::redis::session::tracking::{self, Mode};
 use bytes::Bytes;
@@ -73,7 +74,9 @@ pub(in crate::redis::session) fn login_in(call: &Call) -> Option<Option<Login>> 
 pub(super) fn hello(cx: &mut Context<'_>, args: &[Bytes]) -> Result<Reply, Reply> {
     let Hello { protocol, login, name } = Hello::parse(args)?;
     login.map(|(user, _)| log_in(cx.session, user)).transpose()?;
-    if let Some(Err(why)) = cx.session.caller.as_ref().map(|caller| caller.require("hello", &[Need::Login])) {
+    let stranger =
+        cx.session.caller.as_ref().filter(|it| !sentinel::is_let_in(it, cx.session, &cx.shared.options));
+    if let Some(Err(why)) = stranger.map(|caller| caller.require("hello", &[Need::Login])) {
         return Err(access::error(&why));
     }
     if protocol == Some(Protocol::Two) && cx.session.tracking.is_some() {

@@ -14,6 +14,7 @@ use gtstore_protocol::types::{ConnId, Instant};
 use gtstore_protocol::wire::codec::SHARED_BYTES_MIN;
 use gtstore_protocol::wire::peer::{Audience, Item, Publication, Tally, Topic};
 use gtstore_values::commands::glob;
+use gtstore_values::is_for_sentinel;
 use gtstore_values::reply::Reply;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet};
@@ -174,8 +175,9 @@ impl Delivery {
 }
 
 impl Readers<'_> {
-    /// Writes a message of this node's sentinel to those of `conns` that are subscribed to its channel. Patterns count
-    /// only at the sentinel's port, because an application that listens to `*` does not expect such a message.
+    /// Writes a message of this node's sentinel to those of `conns` that are subscribed to its channel. At the Redis
+    /// port only Sentinel's own patterns count, because an application that listens to `*` does not expect such a
+    /// message.
     pub(in crate::redis::session) fn push_local(
         &mut self,
         conns: &BTreeSet<ConnId>,
@@ -190,7 +192,7 @@ impl Readers<'_> {
             let by_name =
                 own.of(Topic::Channel).contains(channel.as_bytes()).then(|| vec![Reply::bulk("message")]);
             let by_patterns = (own.of(Topic::Pattern).iter())
-                .take_while(|_| session.is_sentinel)
+                .filter(|pattern| session.is_sentinel || is_for_sentinel(Topic::Pattern, pattern))
                 .filter(|pattern| glob::matches(pattern, channel.as_bytes()))
                 .map(|pattern| vec![Reply::bulk("pmessage"), Reply::Bulk(pattern.clone())]);
             let pushes: Vec<_> = by_name.into_iter().chain(by_patterns).collect();
@@ -200,6 +202,22 @@ impl Readers<'_> {
                 session.subscriber.fed_at = Some(self.now);
                 session.touch(self.touched);
                 self.metrics.delivered += 1;
+            }
+        }
+    }
+
+    /// Closes those of `conns` that are subscribed, because this node's sentinel has nothing to tell them.
+    pub(in crate::redis::session) fn end_local(&mut self, conns: &BTreeSet<ConnId>) {
+        for conn in conns {
+            let Some(session) = self.sessions.get_mut(conn) else { continue };
+            if session.stage == Stage::Open && session.subscriber.is_subscribed() {
+                log::warn!(
+                    "the Sentinel subscriber at {} is closed: this node names no master",
+                    session.peer
+                );
+                session.stage = Stage::Ended;
+                session.touch(self.touched);
+                self.metrics.count_closed("missed", 1);
             }
         }
     }

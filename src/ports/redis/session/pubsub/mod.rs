@@ -19,6 +19,7 @@ pub(super) use deliver::Readers;
 pub(super) use hub::Hub;
 pub(super) use subscriber::Subscriber;
 
+use super::host::Options;
 use super::pipeline::{PendingJob, Reach};
 use super::sentinel;
 use super::state::{Context, Session, Stage, Then};
@@ -34,7 +35,7 @@ use gtstore_values::call::Call;
 use gtstore_values::commands::glob;
 use gtstore_values::reply::{Fate, Reply};
 use gtstore_values::table::{Own, PubSub};
-use gtstore_values::{SWITCH_MASTER, need_to_hear};
+use gtstore_values::{is_for_sentinel, need_to_hear};
 use replies::Form;
 
 const NOT_JOINED: Reply = Fate::Transient.fixed_error("CLUSTERDOWN this node has not joined its cluster yet");
@@ -149,8 +150,8 @@ pub(super) fn refusal(session: &Session, call: &Call) -> Option<Reply> {
 }
 
 /// Whether `caller` has the rights for all of the session's current subscriptions.
-pub(super) fn may_keep(caller: &Caller, session: &Session) -> bool {
-    sentinel::may_hear_all(caller, session)
+pub(super) fn may_keep(caller: &Caller, session: &Session, options: &Options) -> bool {
+    sentinel::may_hear_all(caller, session, options)
         || session.subscriber.subscriptions.all().all(|(topic, name)| caller.meets(need_to_hear(topic, name)))
 }
 
@@ -225,8 +226,8 @@ fn add(cx: &mut Context<'_>, topic: Topic, names: &[Bytes]) -> Result<(), Reply>
         } else {
             cx.shared.hub.subscribe(cx.now.mono, cx.session, topic, name);
         }
-        if is_local || (topic == Topic::Channel && name == SWITCH_MASTER.as_bytes()) {
-            cx.shared.switches.listen(cx.now.mono, cx.session.local.ip(), cx.session.conn);
+        if is_local || is_for_sentinel(topic, name) {
+            cx.shared.switches.listen(cx.now.mono, cx.session.local, cx.session.conn);
         }
         confirm(cx.session, ["subscribe", "psubscribe", "ssubscribe"], topic, Some(name.clone()));
     }
