@@ -113,6 +113,16 @@ impl Weakest {
             names => format!("the keyspace {:?} has only {copies}", names.concat()),
         }
     }
+
+    /// What a single copy risks, and how to get `n`. It is no finding, because a cache may be meant to have one.
+    fn warning(&self, n: u8) -> Option<String> {
+        let command = match &self.names[..] {
+            [name] => format!("keyspace set {name} --n {n}"),
+            _ => format!("cluster copies {n}"),
+        };
+        let risk = "A keyspace with one copy does not survive the loss of a node";
+        (self.copies == 1).then(|| format!("{risk}. Unless that is meant, run 'gtstore {command}'.\n"))
+    }
 }
 
 impl Checkup {
@@ -259,7 +269,10 @@ impl Checkup {
         // If the cluster is healthy, the first line already names these keyspaces.
         let weakest = self.weakest.as_ref().filter(|_| !self.findings.is_empty());
         let weakest = weakest.map(|weakest| format!("With all nodes up, {}.\n", weakest.clause()));
-        let notes: String = weakest.into_iter().chain(backup).collect();
+        // The number of copies can be changed only while all nodes are up.
+        let warning = self.weakest.as_ref().filter(|_| self.findings.is_empty());
+        let warning = warning.and_then(|weakest| weakest.warning(self.status.n));
+        let notes: String = weakest.into_iter().chain(warning).chain(backup).collect();
         let gap = if notes.is_empty() || self.findings.is_empty() { "" } else { "\n" };
         self.diagnosis(detail)
             + gap

@@ -79,13 +79,21 @@ pub(crate) fn settings_in(table: &Table, options: &StoreOptions) -> Result<Keysp
     Ok(*settings)
 }
 
-/// Adapts the settings of another cluster's keyspace to a cluster that keeps at most `copies` replicas of a key.
-pub(crate) fn fitted(id: KeyspaceId, settings: KeyspaceSettings, copies: u8) -> KeyspaceSettings {
-    let KeyspaceSettings { n, conflict, durability, .. } = settings;
-    match n.min(copies) {
-        n if id.is_strong() => KeyspaceSettings::strong(n, durability),
-        fewer if fewer < n => KeyspaceSettings { conflict, durability, ..KeyspaceSettings::majority(fewer) },
-        _ => settings,
+/// The settings that another cluster's keyspace gets in the cluster of `table`, where a mirror or a restore creates it
+/// as `name`. It gets as many replicas as `default` has. A keyspace that had more keeps its number, up to the number of
+/// owners of a sector.
+pub(crate) fn fitted(
+    id: KeyspaceId,
+    settings: KeyspaceSettings,
+    name: &str,
+    table: &Table,
+) -> KeyspaceSettings {
+    let KeyspaceSettings { n: had, conflict, durability, .. } = settings;
+    let n = if name == Keyspace::DEFAULT { table.usual_n() } else { had.max(table.usual_n()).min(table.n) };
+    match n {
+        _ if id.is_strong() => KeyspaceSettings::strong(n, durability),
+        _ if n == had => settings,
+        _ => KeyspaceSettings { conflict, durability, ..KeyspaceSettings::majority(n) },
     }
 }
 

@@ -6,7 +6,7 @@
 //! have been sent: the rename may take effect first, and the delete names the keyspace by its id.
 
 use super::restore::Restore;
-use crate::ask::{ask_status, call_nodes};
+use crate::ask::{ask_status, call_nodes, fitted};
 use crate::cluster::placement::gather_new;
 use crate::exit::{Exit, Failure};
 use crate::interrupt;
@@ -68,7 +68,7 @@ impl Staging {
         asked: &Restore,
     ) -> Result<Option<Self>, Failure> {
         let name = asked.name.as_ref().unwrap_or(&saved.name);
-        let settings = settings_for(saved, name, table);
+        let settings = fitted(saved.id, saved.settings, name, table);
         let is_merged = asked.merges && name == DEFAULT;
         let hidden = if name == DEFAULT { name.clone() } else { with_ending(name, RESTORING) };
         if name.ends_with(RESTORING) || Keyspace::check(name, &saved.settings, u8::MAX).is_err() {
@@ -256,18 +256,6 @@ impl Staging {
             say("note: the keyspace \"default\" keeps the settings that it has in this cluster");
         }
         Ok(())
-    }
-}
-
-/// The settings that a saved keyspace gets when it is restored as `name`. It gets as many replicas as `default` has. A
-/// keyspace that had more keeps its number, up to the number of owners of a sector.
-fn settings_for(saved: &SavedKeyspace, name: &str, table: &Table) -> KeyspaceSettings {
-    let KeyspaceSettings { n: had, conflict, durability, .. } = saved.settings;
-    let n = if name == DEFAULT { table.usual_n() } else { had.max(table.usual_n()).min(table.n) };
-    match n {
-        _ if saved.id.is_strong() => KeyspaceSettings::strong(n, durability),
-        _ if n == had => saved.settings,
-        _ => KeyspaceSettings { conflict, durability, ..KeyspaceSettings::majority(n) },
     }
 }
 

@@ -76,6 +76,16 @@ pub(super) fn change(
     }
 }
 
+/// Gives one keyspace `n` copies if that can begin now, and waits for at most `wait`. Returns whether it has them.
+pub(crate) fn raise(store: &mut Store, name: &str, n: u8, wait: Duration) -> Result<bool, Failure> {
+    check_room(store, &[name], n)?;
+    let choice = SettingsChoice { n: Some(n), ..SettingsChoice::default() };
+    let call = KeyspaceCall::set(store.table(Target::Manager)?, name, choice)?;
+    let (id, began) = (store.keyspace_call(call)?.id, Instant::now());
+    let table = follow(store, "copying", |table| table.next_n(id).is_none() || began.elapsed() >= wait)?;
+    Ok(table.copies_of(id).now == n)
+}
+
 pub(super) fn say_it_goes_on() {
     say("What has begun goes on: see 'gtstore keyspace list', or 'gtstore cluster cancel'.");
 }

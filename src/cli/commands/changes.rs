@@ -116,7 +116,8 @@ gtstore mirror --to HOST[:PORT] [-k NAME] [--as NAME]
 Copies a keyspace to another cluster, and then each change, until it is stopped. It makes the
 keyspace there if need be, and deletes every key in it that this cluster lacks. Each key arrives
 in one step, and a change of a large collection costs about the change. Keys arrive one by one,
-so the copy may have a part of a transaction. 'gtstore mirror promote' switches over to it.
+so the copy may have a part of a transaction. 'gtstore mirror promote' switches over to it. A new
+keyspace gets the other cluster's number of copies.
 
 Its position is kept in the other cluster's keyspace 'mirrors', so it goes on where it was, from
 any machine. A second mirror to the same keyspace waits, and takes over if the first one dies.
@@ -152,14 +153,18 @@ has lost its source. Then it bars all mirrors, and returns once none can write a
 takes up to 10 seconds for one that is dead or paused. It prints the time until which the copy is
 complete, and may be repeated.
 
+If the keyspace has fewer copies than 'default', it then adds the others, while clients may write
+already. If it cannot, or if they take longer than --wait, it warns and still exits with 0.
+
 It changes nothing and exits with 6 if the copy is not complete, or if the mirror is still
 catching up at the end of the wait. It exits with 3 if no mirror has written to the keyspace,
 and with 2 if there is no such keyspace.
 
 Options:
   -k NAME       the copy
-  --wait TIME   how long the mirror may take to catch up (default 60s)
-  --force       promote the copy as it is, without that wait, even if it is not complete
+  --wait TIME   how long the mirror may take to catch up, and further copies to arrive
+                (default 60s)
+  --force       promote the copy as it is, without those waits, even if it is not complete
 
 Example:
   gtstore mirror promote -k carts -m standby.example.com

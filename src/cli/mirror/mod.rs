@@ -8,10 +8,12 @@
 //! | `metrics` | the lag and the counts |
 //! | `reports` | reporting the lag and the counts to the source |
 //! | `promote` | the switch-over, and its output |
+//! | `shortfall` | a copy that has fewer replicas than the target's other keyspaces |
 
 mod metrics;
 mod promote;
 mod reports;
+mod shortfall;
 mod sockets;
 mod voice;
 
@@ -20,7 +22,7 @@ pub(crate) use promote::{Promote, promote};
 use crate::ask::{fitted, keyspace_name};
 use crate::certs::expiry::warn_of_expiry;
 use crate::cluster::placement::gather_new;
-use crate::exit::{CommandResult, Exit, Failure};
+use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::{interrupt, suggest};
 use gtstore_client::{Credentials, Durability, Error, KeyspaceSettings, Reason, Store, StoreOptions, Target};
 use gtstore_mirror::limits::{LEASE_MS, PAUSE_MS, Sizes};
@@ -33,7 +35,9 @@ use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::Placement;
 use gtstore_protocol::ring::{KeyspaceLimits, Level, LimitsChoice, LostPops, Table};
 use gtstore_protocol::types::KeyspaceId;
+use gtstore_server::console::say;
 use metrics::Metrics;
+use shortfall::Shortfall;
 use signal_hook::consts::SIGTERM;
 use sockets::Sockets;
 use std::path::Path;
@@ -68,7 +72,7 @@ pub(crate) fn mirror(source: &mut Store, asked: &Mirror) -> CommandResult {
     let options =
         StoreOptions { keyspace: settings.copy.clone(), timeout_ms, ..StoreOptions::new(&asked.to) };
     let mut target = Store::open_with(options, credentials(asked)?)?;
-    prepare(source, &mut target, &settings)?;
+    prepare(source, &mut target, &settings, asked.is_quiet)?;
     reports::start(source, asked, &settings.copy, &metrics.figures)?;
     interrupt::catch()?;
     interrupt::catch_also(SIGTERM)?;
@@ -108,6 +112,7 @@ fn prepare(
     source: &mut Store,
     target: &mut Store,
     Settings { source: from, copy, .. }: &Settings,
+    is_quiet: bool,
 ) -> CommandResult {
     let table = source.table(Target::Any)?;
     let (id, keyspace) = table.keyspace(from).ok_or_else(|| suggest::keyspace(&table, from))?;
@@ -124,14 +129,26 @@ fn prepare(
         ));
     }
     if there.keyspace(copy).is_none() {
-        let settings = fitted(id, keyspace.settings, there.n);
+        let settings = fitted(id, keyspace.settings, copy, &there);
         // A promoted copy should lose no more jobs than its source. Otherwise it gets the default for its name.
         let lost_pops = (table.returns_pops(id) && there.level >= Level::TWELVE).then_some(LostPops::Return);
         create(target, Item::new(copy, "?"), settings, (limits_of_copy(&table, id), lost_pops))
             .map_err(at_target)?;
+        if settings.n != keyspace.settings.n && !is_quiet {
+            let (has, gets) = (keyspace.settings.n, settings.n);
+            say(format_args!(
+                "note: {copy:?} gets the target's number of copies, {gets}; the source has {has}"
+            ));
+        }
         if table.placement_of(id) == Placement::Together {
             gather_new(target, copy, copy)?;
         }
+    }
+    if let Some(shortfall) = Shortfall::of(&there, copy) {
+        warn(format_args!(
+            "{shortfall}. A promotion adds the others; to add them now, run {}",
+            shortfall.remedy()
+        ));
     }
     if there.keyspace(RECORDS).is_none() {
         let settings = KeyspaceSettings::strong(there.usual_n(), Durability::Sync);

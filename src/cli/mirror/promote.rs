@@ -1,5 +1,6 @@
 //! `gtstore mirror promote`: the switch-over to a copy, at the target.
 
+use super::shortfall::Shortfall;
 use super::{failure_of, sockets};
 use crate::ask::keyspace_name;
 use crate::exit::CommandResult;
@@ -11,6 +12,7 @@ use gtstore_mirror::{Clusters, Notice, Promoted, Promotion, Side, Wait};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::Now;
+use std::io::Write;
 
 pub(crate) struct Promote {
     pub(crate) wait_ms: u64,
@@ -54,13 +56,19 @@ pub(crate) fn promote(store: &mut Store, out: &mut Output<'_>, asked: &Promote) 
     let text = format!("{copy} {state}: {writers}.\n{contents}\n");
     let row = vec![copy.clone(), cell(complete_until.as_ref()), has_caught_up.to_string()];
     let json = object([
-        ("keyspace", copy.into()),
+        ("keyspace", copy.clone().into()),
         ("complete_until", complete_until.into()),
         ("caught_up", has_caught_up.into()),
         ("fenced", is_fenced.into()),
         ("already_promoted", is_repeat.into()),
     ]);
-    out.report(&text, &[row], json)
+    out.report(&text, &[row], json)?;
+    // Clients may write from here on, so the result is shown before the wait for further replicas.
+    out.flush()?;
+    if let Some(shortfall) = store.table(Target::Any).ok().and_then(|table| Shortfall::of(&table, &copy)) {
+        shortfall.mend(store, if asked.is_forced { 0 } else { asked.wait_ms });
+    }
+    Ok(())
 }
 
 impl Clusters for Promoter<'_> {

@@ -139,6 +139,40 @@ fn a_copy_is_promoted_after_the_death_of_its_source_but_not_before_it_was_comple
 }
 
 #[test]
+fn a_promoted_copy_has_the_copies_of_its_cluster_also_if_it_was_made_with_fewer() {
+    let (source, mut target) = (Cluster::new(1, 1), Cluster::new(3, 3));
+    let at_target =
+        |args: &[&str]| printed(gtstore(&[("GTSTORE_MANAGER", &target.manager.addr())], args, ""));
+    at_target(&["keyspace", "create", "old", "--strong", "--n", "1"]);
+    target.settle();
+    let is_advised = |said: String| said.contains("run 'gtstore keyspace set old --n 3'");
+    let health = || gtstore(&[("GTSTORE_MANAGER", &target.manager.addr())], &["health"], "").stdout;
+    wait_until("advice of health", || is_advised(String::from_utf8(health()).unwrap()).then_some(()));
+    source.create_strong("data", Durability::Os);
+    fill(&mut source.store_in("data", 0), 0..10, "value");
+    for (name, words) in [("new", "gets the target's number of copies, 3"), ("old", "has only 1 copy")] {
+        let running = mirror(&source, &target, &["-k", "data", "--as", name]);
+        running.logged.after(words);
+        running.logged.after("caught up");
+        let promoted = promote(&target, &["-k", name]);
+        let said = String::from_utf8_lossy(&promoted.stderr).into_owned();
+        assert_eq!(said.contains("has 3 copies now"), name == "old", "{said}");
+        assert_eq!(json(promoted)["caught_up"], true);
+        target.await_replicas(name, 10);
+    }
+
+    // A promotion is needed most when nodes are down, and copies cannot be added then.
+    at_target(&["keyspace", "create", "late", "--n", "2"]);
+    let running = mirror(&source, &target, &["--as", "late"]);
+    running.logged.after("caught up");
+    drop(running);
+    target.nodes[2].kill();
+    let promoted = promote(&target, &["-k", "late", "--force"]);
+    let said = String::from_utf8_lossy(&promoted.stderr);
+    assert!(promoted.status.success() && said.contains("'gtstore keyspace set late --n 3'"), "{said}");
+}
+
+#[test]
 fn a_promotion_does_not_wait_for_a_strong_source_that_has_died_at_rest() {
     let (mut source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
     source.create_strong("data", Durability::Os);
