@@ -48,6 +48,8 @@ pub(crate) const IMPORT_HEAD_WAIT_MS: u64 = 500;
 pub(crate) const IMPORT_COLUMNS_MAX: usize = 16_384;
 /// Largest settings file in bytes. It is parsed whole, into many times its size.
 pub(crate) const IMPORT_SETTINGS_BYTES_MAX: usize = 1 << 20;
+/// Most bytes that are read of the manifest of an append-only directory. It has one short line for each file.
+pub(crate) const IMPORT_MANIFEST_BYTES_MAX: u64 = 1 << 20;
 /// Most bytes of an imported file without a record: empty lines, white space or padding, which may never end. It allows
 /// for the million empty rows of a spreadsheet.
 pub(crate) const IMPORT_GAP_BYTES_MAX: usize = 64 << 20;

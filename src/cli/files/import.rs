@@ -4,7 +4,7 @@ use super::FAILURES_TOLD;
 use super::databases::{Route, Router, keyspace_of};
 use super::feed::{Event, Feed};
 use super::load::{Load, Tally};
-use super::read::{Origin, databases_in};
+use super::read::{Origin, aof, databases_in};
 use super::record::{Content, Found, Place, Record, refusal};
 use super::repeats::Repeats;
 use crate::exit::{CommandResult, Exit, Failure};
@@ -147,7 +147,8 @@ fn survey<'a>(
 }
 
 impl<'a> Run<'a> {
-    /// Prepares the import. Fails if any file is missing, so that this is noticed before anything is imported.
+    /// Prepares the import. Fails before anything is imported if a file is missing, or is only a part of an
+    /// append-only directory.
     fn begin(asked: &'a Import, options: &StoreOptions, verb: &'static str) -> Result<Self, Failure> {
         if asked.choices.databases == Databases::Each && !options.keyspace.is_empty() {
             let text = "--database all puts each database into its own redis-N, so leave out -k";
@@ -160,6 +161,11 @@ impl<'a> Run<'a> {
                 .map_err(|error| cannot_open(file, &error)),
         };
         let sizes: Vec<Option<u64>> = asked.files.iter().map(size_of).collect::<Result<_, _>>()?;
+        for file in &asked.files {
+            aof::check_path(file).map_err(|error| {
+                Failure::new(Exit::Usage, format!("nothing was imported: {file}: {error}"))
+            })?;
+        }
         interrupt::catch()?;
         let regular = asked.files.iter().zip(&sizes).filter_map(|(file, size)| size.map(|_| file.as_str()));
         let databases = survey(asked, regular, !options.keyspace.is_empty())?;

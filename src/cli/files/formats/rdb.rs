@@ -40,7 +40,10 @@ pub(super) fn read(input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
         _ => error,
     })?;
     if !input.peek()?.is_empty() {
-        return Err(refusal(format!("commands follow the snapshot, as in an append-only file; {WAY_OUT}")));
+        return Err(refusal(
+            "commands follow the snapshot, as in an append-only file; load it into its server, and use 'gtstore import \
+             redis://HOST'",
+        ));
     }
     Ok(())
 }

@@ -18,8 +18,15 @@ fn not_a_string(key: &[u8]) -> String {
     format!("{} is a list, set or hash of Redis, not a string; {way_out}", quoted(key))
 }
 
+/// What follows the timestamp with which a server begins an append-only file under `aof-timestamp-enabled`.
+pub(crate) fn after_timestamp(head: &[u8]) -> Option<&[u8]> {
+    let time = head.strip_prefix(b"#TS:")?;
+    time[time.iter().take_while(|byte| byte.is_ascii_digit()).count()..].strip_prefix(b"\r\n")
+}
+
 /// Whether the bytes begin with an array of strings in RESP.
 pub(crate) fn is_protocol(head: &[u8]) -> bool {
+    let head = after_timestamp(head).unwrap_or(head);
     let Some(count) = head.strip_prefix(b"*") else { return false };
     let digits = count.iter().take_while(|byte| byte.is_ascii_digit()).count();
     digits > 0 && count[digits..].starts_with(b"\r\n$")

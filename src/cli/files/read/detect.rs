@@ -1,6 +1,6 @@
 //! Decides what a file is. `--format` comes first, then the content; the name only breaks ties.
 
-use super::foreign;
+use super::{aof, foreign};
 use crate::files::formats::input::Sample;
 use crate::files::formats::table::Table;
 use crate::files::formats::{Plan, json, layout, redis, settings, tsv};
@@ -63,6 +63,7 @@ fn guess(sample: &Sample<'_>, hint: Option<FileFormat>, choices: &Choices) -> io
     if is_json {
         return json::plan(sample, choices).map(Plan::Json);
     }
+    aof::check_text(sample.lines())?;
     if let Some(why) = foreign::text(sample) {
         return Err(refusal(why));
     }

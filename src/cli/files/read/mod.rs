@@ -5,6 +5,7 @@
 //! temporary file, unless the user has said where its databases go, because the keyspace then depends on how many
 //! databases it has.
 
+pub(super) mod aof;
 mod detect;
 mod encoding;
 mod foreign;
@@ -21,6 +22,7 @@ use super::formats::input::{Chunks, Input, Sample};
 use super::record::{Found, Sink};
 use crate::options::{Charset, Choices, Databases, FileFormat};
 use crate::output::joined;
+use aof::Standing;
 use source::Source;
 use std::collections::BTreeSet;
 use std::io;
@@ -53,10 +55,12 @@ pub(super) fn read(
     choices: &Choices,
     listener: &mut dyn Listener,
 ) -> io::Result<Vec<String>> {
+    let standing = aof::check_path(name)?;
     let mut source = origin.open()?;
-    let reading = Reading::detect(&mut source, name, choices)?;
+    let reading = Reading::detect(&mut source, name, standing, choices)?;
     listener.recognised(reading.describe(source.compression))?;
     let doubt = encoding::doubt(&source.head, reading.charset, choices);
+    let likeness = aof::likeness(&source.head).filter(|_| standing == Standing::Unrelated);
     let needs_check =
         matches!(reading.plan, Plan::RedisSnapshot(_)) && choices.databases == Databases::Unsaid;
     if source.is_whole() {
@@ -70,13 +74,13 @@ pub(super) fn read(
         source = copy.open()?;
     }
     let notes = reading.run(source.into_chunks(), &mut |found| listener.found(found))?;
-    Ok(doubt.into_iter().chain(notes).collect())
+    Ok(doubt.into_iter().chain(likeness).chain(notes).collect())
 }
 
 /// The Redis databases in which a file has keys. Only a format that can name a database is read to its end.
 pub(super) fn databases_in(mut origin: Origin, name: &str, choices: &Choices) -> io::Result<BTreeSet<u64>> {
     let mut source = origin.open()?;
-    let reading = Reading::detect(&mut source, name, choices)?;
+    let reading = Reading::detect(&mut source, name, aof::check_path(name)?, choices)?;
     if matches!(reading.plan, Plan::RedisSnapshot(_) | Plan::RedisCommands | Plan::Json(_)) {
         reading.scan(source.into_chunks(), &mut || Ok(()))
     } else {
@@ -86,11 +90,11 @@ pub(super) fn databases_in(mut origin: Origin, name: &str, choices: &Choices) ->
 
 impl Reading {
     /// Reads the head of the input until its format is known.
-    fn detect(source: &mut Source, name: &str, choices: &Choices) -> io::Result<Self> {
+    fn detect(source: &mut Source, name: &str, standing: Standing, choices: &Choices) -> io::Result<Self> {
         let hint = FileFormat::of_name(Compression::of_name(name).0);
         loop {
             source.read_head()?;
-            match Self::choose(source, hint, choices) {
+            match Self::choose(source, hint, standing, choices) {
                 // A slow writer may not yet have sent enough bytes to detect the format.
                 Err(_) if source.may_grow() => {}
                 chosen => return chosen,
@@ -98,9 +102,17 @@ impl Reading {
         }
     }
 
-    fn choose(source: &Source, hint: Option<FileFormat>, choices: &Choices) -> io::Result<Self> {
+    fn choose(
+        source: &Source,
+        hint: Option<FileFormat>,
+        standing: Standing,
+        choices: &Choices,
+    ) -> io::Result<Self> {
         let head = source.head.as_slice();
         if let Some(plan) = detect::binary(head, choices)? {
+            if standing != Standing::Whole {
+                aof::check_head(head, source.may_grow())?;
+            }
             return Ok(Self { plan, charset: Charset::Bytes, line_end: b'\n' });
         }
         let charset = encoding::choose(head, source.is_whole(), choices)?;

@@ -1,5 +1,6 @@
 //! Files as people and programs write them, read from their first byte to their records.
 
+mod aof;
 mod collections;
 mod dumps;
 mod properties;

@@ -243,7 +243,7 @@ proptest! {
         prop_assume!(source.read_head().is_ok() && source.is_whole());
         for format in FORMATS {
             let choices = Choices { format: format.parse().ok(), ..Choices::default() };
-            let Ok(reading) = Reading::choose(&source, None, &choices) else { continue };
+            let Ok(reading) = Reading::choose(&source, None, Standing::Unrelated, &choices) else { continue };
             let found = |size: usize| {
                 let chunks: Vec<_> = bytes.chunks(size).map(|chunk| Ok(chunk.to_vec())).collect();
                 let mut found = Vec::new();

@@ -99,7 +99,11 @@ fn a_slow_writer_is_awaited_until_the_format_shows() {
         writer.write_all(start.as_bytes()).unwrap();
         let mut source = Origin::Stream(Box::new(reader)).open().unwrap();
         source.read_head().unwrap();
-        assert!(source.may_grow() && Reading::choose(&source, None, &Choices::default()).is_err(), "{start}");
+        assert!(
+            source.may_grow()
+                && Reading::choose(&source, None, Standing::Unrelated, &Choices::default()).is_err(),
+            "{start}"
+        );
         piped(format!("{start}{rest}")).is("a=1");
     }
 }
