@@ -100,6 +100,24 @@ pub(crate) const SOURCE_IN_STEP_LAG: std::time::Duration = std::time::Duration::
 /// How long the source Redis must have had no write before an import assumes that the applications have stopped
 /// writing. This adds to the applications' downtime when they switch to the cluster.
 pub(crate) const SOURCE_QUIET: std::time::Duration = std::time::Duration::from_millis(500);
+/// How often an import looks for a server that has replaced its source. Each look opens a connection to the source.
+pub(crate) const SOURCE_INSPECT_EVERY: std::time::Duration = std::time::Duration::from_secs(1);
+/// How long an import whose source is quiet waits for evidence that it has not been replaced, before it fails. That is
+/// three pings of a master, and longer than sentinels take to demote one.
+pub(crate) const SOURCE_DOUBT_MAX: std::time::Duration = std::time::Duration::from_secs(30);
+/// The longest silence of a replica in seconds with which it counts as attached. It acknowledges every second.
+pub(crate) const SOURCE_REPLICA_LAG_S_MAX: u64 = 1;
+/// Most servers around a source that an import remembers, and most sentinels. Each such server may take a thread.
+pub(crate) const SOURCE_PEERS_MAX: usize = 64;
+/// Most servers from a source up to its master. Replicas of replicas are rare, and they may name each other in a ring.
+pub(crate) const SOURCE_CHAIN_MAX: usize = 8;
+/// Longest host that a source may name, in bytes. DNS allows no more.
+pub(crate) const SOURCE_HOST_BYTES_MAX: usize = 255;
+/// The time within which a sentinel greets its master. It does so every two seconds.
+pub(crate) const SENTINEL_HELLO_WITHIN: std::time::Duration = std::time::Duration::from_secs(3);
+/// The time within which sentinels demote an old master that they reach. They wait eight seconds, and then act on its
+/// next INFO, for which they ask every ten.
+pub(crate) const SENTINEL_DEMOTES_WITHIN: std::time::Duration = std::time::Duration::from_secs(20);
 /// Longest line of a source's reply in bytes. Its errors are far shorter.
 pub(crate) const SOURCE_LINE_BYTES_MAX: u64 = 64 << 10;
 /// Most items in all arrays of one reply or command from a source.

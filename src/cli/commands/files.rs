@@ -217,7 +217,12 @@ password may be in REDISCLI_AUTH, and rediss:// means TLS. Its snapshot goes to 
 file in TMPDIR. Before anything is written, the import names the commands, modules and keys
 that would not work or fit here; --dry-run does only that. --follow needs Redis 7.0 and empty
 keyspaces. It shows its lag, and resumes after a broken connection. To switch, stop the
-writers and then press Ctrl-C or send SIGTERM: exit code 0 says that all is copied.
+writers and then press Ctrl-C or send SIGTERM: exit code 0 says that all is copied. It is 1
+if a failover has replaced the source, or may have. To find that out, the import also logs in
+to the source's replicas and to its master.
+
+A file of an append-only directory is refused unless no other file there has data. The message
+says how to import the whole directory.
 
 In an 'lww' keyspace a record replaces what is there, and of two with one key the later one
 wins. In a 'siblings' keyspace records with one key are its concurrent values, and a value that

@@ -20,6 +20,7 @@ mod placement;
 mod prefixes;
 pub mod pubsub;
 mod refusals;
+mod replaced;
 mod scripts;
 mod sentinel;
 mod spread;

@@ -16,18 +16,18 @@ use tempfile::TempDir;
 /// Keeps a writer from outrunning programs that are not optimised.
 const WRITERS_PAUSE: Duration = Duration::from_millis(10);
 
-struct Redis {
-    process: Process,
-    port: Port,
+pub(super) struct Redis {
+    pub(super) process: Process,
+    pub(super) port: Port,
     dir: TempDir,
 }
 
 impl Redis {
-    fn start(args: &[&str]) -> Option<Self> {
+    pub(super) fn start(args: &[&str]) -> Option<Self> {
         Self::start_in(tempfile::tempdir().unwrap(), Port::any(), args)
     }
 
-    fn start_in(dir: TempDir, port: Port, more: &[&str]) -> Option<Self> {
+    pub(super) fn start_in(dir: TempDir, port: Port, more: &[&str]) -> Option<Self> {
         let (program, number) = (installed("redis-server")?, port.number().to_string());
         let args = ["--bind", "127.0.0.1", "--port", &number, "--dir", text(dir.path()), "--save", ""];
         let process =
@@ -36,7 +36,7 @@ impl Redis {
         Some(Self { process, port, dir })
     }
 
-    fn client(&self) -> Client {
+    pub(super) fn client(&self) -> Client {
         Client::connect(&self.port.addr()).unwrap()
     }
 
@@ -45,7 +45,7 @@ impl Redis {
     }
 
     /// Starts `import --follow`, and waits until it is in step.
-    fn followed_by(&self, cluster: &Cluster) -> Process {
+    pub(super) fn followed_by(&self, cluster: &Cluster) -> Process {
         let manager = cluster.manager.addr();
         let import = Process::start(
             env!("CARGO_BIN_EXE_gtstore"),
@@ -64,7 +64,7 @@ fn run(cluster: &Cluster, args: &[&str]) -> (i32, String) {
 
 /// Runs commands that are separated by `|`, none of which may fail.
 #[track_caller]
-fn write(client: &mut Client, lines: &str) {
+pub(super) fn write(client: &mut Client, lines: &str) {
     lines.split('|').for_each(|line| assert!(!matches!(client.run(line), Value::Error(_)), "{line}"));
 }
 
@@ -98,12 +98,13 @@ fn fill_all(client: &mut Client) {
     write(client, "DEL sketch");
 }
 
-/// Ends a following import as a user does, and checks that it allows the switch.
+/// Ends a following import as a user does, and checks that it allows the switch. Returns what it has logged.
 #[track_caller]
-fn switch(mut import: Process) {
+pub(super) fn switch(mut import: Process) -> String {
     import.signal("INT");
     assert!(import.wait().success(), "{:?}", import.logged.with(""));
     import.said.after("The writers can be switched");
+    import.logged.with("").join("\n")
 }
 
 #[test(busy)]
@@ -277,10 +278,37 @@ fn what_would_not_work_or_fit_is_reported_before_anything_is_written() {
 }
 
 #[test]
+fn an_append_only_directory_is_imported_whole_or_not_at_all() {
+    let Some(redis) = Redis::start(&["--appendonly", "yes", "--appendfsync", "always"]) else { return };
+    let (mut cluster, mut theirs) = (Cluster::new(1, 1), redis.client());
+    write(&mut theirs, "SET k old|BGREWRITEAOF");
+    let is_rewritten = || theirs.ask("INFO persistence").contains("aof_rewrite_in_progress:0").then_some(());
+    wait_until("the rewrite ends", is_rewritten);
+    let parts = redis.dir.path().join("appendonlydir");
+    let [base, incr] = ["base.rdb", "incr.aof"].map(|kind| parts.join(format!("appendonly.aof.2.{kind}")));
+    says(run(&cluster, &["import", text(&base), "--database", "all"]), 0, "imported 1 value");
+
+    write(&mut theirs, "SET k new");
+    let Redis { process, port, dir: _dir } = redis;
+    drop(process);
+    for part in [&base, &incr] {
+        says(run(&cluster, &["import", text(part)]), 2, "only a part of an append-only directory");
+    }
+    let (_, said) = run(&cluster, &["import", text(&parts)]);
+    let advised = said.lines().find(|line| line.starts_with("  redis-server")).unwrap();
+    let advised = advised.replace("--port 6390", &format!("--port {}", port.number()));
+    let server = Process::start("/bin/sh", &["-c", &format!("exec {advised} --repl-diskless-sync-delay 0")]);
+    server.said.after("Ready to accept connections");
+    says(run(&cluster, &["import", &format!("redis://{}", port.addr())]), 0, "imported 1 value");
+    assert_eq!(Client::of(&mut cluster.nodes[0]).ask("GET k"), "\"new\"");
+}
+
+#[test]
 fn a_replica_is_not_taken_for_complete_while_it_lacks_its_master() {
     let (Some(master), Some(replica)) = (Redis::start(&[]), Redis::start(&[])) else { return };
     let (mut writer, mut reader) = (master.client(), replica.client());
-    write(&mut writer, "SET k 1");
+    // The import will not be able to log in to the master, and then ends only after a ping of it.
+    write(&mut writer, "SET k 1|CONFIG SET repl-ping-replica-period 1");
     write(&mut reader, &format!("REPLICAOF 127.0.0.1 {}", master.port.number()));
     wait_until("the replica has the key", || (reader.ask("EXISTS k") == "1").then_some(()));
     let mut cluster = Cluster::new(1, 1);

@@ -2,8 +2,10 @@
 //!
 //! No error or display quotes the URL, because it may hold a password.
 
+use crate::limits::SOURCE_HOST_BYTES_MAX;
 use percent_encoding::percent_decode_str;
 use std::fmt;
+use std::net::{IpAddr, ToSocketAddrs};
 
 const DEFAULT_PORT: u16 = 6379;
 /// Each scheme, and whether it means TLS.
@@ -19,6 +21,13 @@ pub(crate) struct Address {
     pub(super) user: Option<Vec<u8>>,
     pub(super) password: Option<Vec<u8>>,
     pub(crate) database: Option<u64>,
+}
+
+/// The host and port of the source, or of a server that the source or its sentinels have named.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Peer {
+    pub(super) host: String,
+    pub(super) port: u16,
 }
 
 impl Address {
@@ -58,11 +67,47 @@ impl Address {
             database,
         })
     }
+
+    pub(super) fn peer(&self) -> Peer {
+        Peer { host: self.host.clone(), port: self.port }
+    }
+
+    /// The host as it was given, and each IP address that it has.
+    pub(super) fn aliases(&self) -> Vec<Peer> {
+        let resolved = (self.host.as_str(), self.port).to_socket_addrs().into_iter().flatten();
+        resolved.map(|it| Peer { host: it.ip().to_string(), port: it.port() }).chain([self.peer()]).collect()
+    }
+}
+
+impl Peer {
+    /// Returns `None` unless the words are a host and a port at which a server can listen.
+    pub(super) fn parse(host: &str, port: &str) -> Option<Self> {
+        let is_host = (1..=SOURCE_HOST_BYTES_MAX).contains(&host.len())
+            && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".:-_%".contains(&byte));
+        let port = port.parse().ok().filter(|&port| is_host && port != 0)?;
+        Some(Self { host: host.to_owned(), port })
+    }
+
+    /// The address from here of a server that `teller` has named. Loopback means the teller's machine.
+    pub(super) fn seen_from(self, teller: &Peer) -> Self {
+        let is_loopback =
+            |host: &str| host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        match is_loopback(&self.host) && !is_loopback(&teller.host) {
+            true => Self { host: teller.host.clone(), ..self },
+            false => self,
+        }
+    }
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { host, port, .. } = self;
+        self.peer().fmt(out)
+    }
+}
+
+impl fmt::Display for Peer {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { host, port } = self;
         if host.contains(':') { write!(out, "[{host}]:{port}") } else { write!(out, "{host}:{port}") }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! An error of the kind [`ErrorKind::PermissionDenied`] is a refusal that another attempt would meet too.
 
-use super::address::Address;
+use super::address::{Address, Peer};
 use crate::limits::{
     SOURCE_BULK_BYTES_MAX, SOURCE_DIAL_WITHIN, SOURCE_LINE_BYTES_MAX, SOURCE_REPLY_ITEMS_MAX,
     SOURCE_SILENCE_MAX,
@@ -60,6 +60,14 @@ impl Dialer {
         let of_environment = || std::env::var_os("REDISCLI_AUTH").map(|it| it.into_encoded_bytes());
         address.password = address.password.or_else(of_environment).filter(|password| !password.is_empty());
         Ok(Self { tls: address.is_tls.then(|| foreign_config(tls_dir)).transpose()?, address })
+    }
+
+    /// A dialer for another server, with the same login and the same TLS.
+    pub(super) fn to(&self, Peer { host, port }: &Peer) -> Self {
+        Self {
+            address: Address { host: host.clone(), port: *port, ..self.address.clone() },
+            tls: self.tls.clone(),
+        }
     }
 
     /// Connects and logs in.

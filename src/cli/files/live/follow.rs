@@ -1,18 +1,27 @@
 //! `--follow`: applies the source's changes in rounds, until the user ends it and the source's writers have stopped.
 
 use super::changes::{Change, Name, changes_of, is};
+use super::doubt::Doubt;
+use super::ending::{Ending, Verdict};
 use super::lag::Lag;
+use super::lookout::Lookout;
 use super::mover::{Mover, Stop};
-use crate::limits::{FETCHED_KEYS_MAX, SOURCE_IN_STEP_LAG, SOURCE_SAMPLE_EVERY};
+use crate::limits::{FETCHED_KEYS_MAX, SOURCE_IN_STEP_LAG, SOURCE_INSPECT_EVERY, SOURCE_SAMPLE_EVERY};
 use crate::progress::Progress;
 use bytes::Bytes;
 use gtstore_protocol::text::quoted;
 use std::collections::BTreeSet;
+use std::io;
 use std::time::Instant;
 
 /// Applies the replication stream of the source Redis to the cluster, and tracks the position in that stream.
 pub(super) struct Follower<'a, 'b> {
     mover: &'a mut Mover<'b>,
+    lookout: &'a mut Lookout,
+    /// The wait for evidence that the source has not been replaced; `None` until it is quiet after Ctrl-C.
+    ending: Option<Ending>,
+    /// The doubt that was printed last.
+    told: Option<Doubt>,
     database: u64,
     /// The replication offset at which the last command taken from the stream ends.
     offset: u64,
@@ -24,53 +33,75 @@ pub(super) struct Follower<'a, 'b> {
 impl<'a, 'b> Follower<'a, 'b> {
     /// Starts to follow the source after its snapshot has been stored. The snapshot was requested at `asked_at`. The
     /// replication stream continues from `offset`, with `database` selected.
-    pub(super) fn new(mover: &'a mut Mover<'b>, asked_at: Instant, offset: u64, database: u64) -> Self {
+    pub(super) fn new(
+        mover: &'a mut Mover<'b>,
+        lookout: &'a mut Lookout,
+        asked_at: Instant,
+        offset: u64,
+        database: u64,
+    ) -> Self {
         mover.progress.clear();
         (mover.lag, mover.progress) =
             (Some(Lag::new(asked_at, offset)), Progress::new("following", "changes", None));
-        Self { mover, database, offset, uncounted: BTreeSet::new() }
+        Self { mover, lookout, ending: None, told: None, database, offset, uncounted: BTreeSet::new() }
     }
 
-    /// Applies the source's changes until the user has pressed Ctrl-C, writes to the source have stopped, and all of
-    /// them are copied. Applications can then be switched from the source to the cluster.
+    /// Applies the source's changes until the user has pressed Ctrl-C, writes to the source have stopped, all of them
+    /// are copied, and no other server has taken its place. Applications can then be switched to the cluster.
     pub(super) fn follow(mut self) -> Result<(), Stop> {
         let (mut sampled_at, mut is_announced) = (None::<Instant>, false);
         loop {
+            // A Ctrl-C that is not taken first would end the question to the source, and close its connection.
+            self.mover.look_up()?;
             if sampled_at.is_none_or(|at| at.elapsed() >= SOURCE_SAMPLE_EVERY) {
                 self.sample(*sampled_at.insert(Instant::now()))?;
             }
             self.round()?;
             let Mover { lag: Some(lag), link: Some(link), counts, .. } = &*self.mover else { return Ok(()) };
-            match counts.ending_since {
-                Some(since) if lag.is_complete_since(since) => return Ok(()),
-                None if !is_announced
-                    && lag.bytes() == 0
-                    && lag.time(Instant::now()) < SOURCE_IN_STEP_LAG =>
-                {
-                    self.mover
-                        .say("in step with the source. To switch: stop its writers, and then press Ctrl-C");
-                    is_announced = true;
+            let (now, found) = (Instant::now(), self.lookout.finding(&link.received().history));
+            let doubt = if counts.ending_since.is_some_and(|since| lag.is_complete_since(since)) {
+                let ending = self.ending.get_or_insert(Ending::new(now));
+                match ending.judge(now, lag, found, &link.sentinels()) {
+                    Verdict::Complete => return Ok(()),
+                    Verdict::Refuse(doubt) => return Err(Stop::Doubted(doubt)),
+                    // Most doubts pass within a moment, and are not worth a line.
+                    Verdict::Wait(_) if now < ending.since + SOURCE_INSPECT_EVERY => self.told.clone(),
+                    Verdict::Wait(doubt) => Some(doubt),
                 }
-                Some(_) | None => {}
+            } else {
+                self.ending = None;
+                found.and_then(|(_, finding)| finding.doubt.clone()).filter(Doubt::is_alarming)
+            };
+            let is_in_step = lag.bytes() == 0 && lag.time(now) < SOURCE_IN_STEP_LAG;
+            if !is_announced && is_in_step && counts.ending_since.is_none() && doubt.is_none() {
+                self.mover.say("in step with the source. To switch: stop its writers, and then press Ctrl-C");
+                is_announced = true;
+            }
+            if doubt != self.told {
+                doubt
+                    .iter()
+                    .for_each(|doubt| self.mover.say(format_args!("gtstore: do not switch yet: {doubt}")));
+                self.told = doubt;
             }
             link.wait_beyond(self.offset, SOURCE_SAMPLE_EVERY);
         }
     }
 
-    /// Asks the source for its replication offset, to measure the lag. An answer with another replication id is
-    /// ignored, because its offset cannot be compared with the offset that has been applied here.
+    /// Asks the source for its replication offset, to measure the lag. An answer with another replication id counts as
+    /// a failure, because its offset cannot be compared with the offset that has been applied here.
     fn sample(&mut self, now: Instant) -> Result<(), Stop> {
-        match (self.mover.source.position(), &self.mover.link, &mut self.mover.lag) {
-            (Ok(position), Some(link), Some(lag)) if position.history == link.received().history => {
+        let Mover { source, link: Some(link), lag: Some(lag), .. } = &mut *self.mover else { return Ok(()) };
+        let error = match source.position() {
+            Ok((position, info)) if position.history == link.received().history => {
                 lag.note_sample(now, position.offset);
-                Ok(())
+                self.lookout.offer(now, info, self.ending.as_ref().map(|ending| ending.since));
+                return Ok(());
             }
-            (Ok(_), _, _) => Ok(()),
-            (Err(error), _, lag) => {
-                lag.iter_mut().for_each(Lag::note_failed_sample);
-                self.mover.bear(&error)
-            }
-        }
+            Ok(_) => io::Error::other("its address leads to a server with another replication id"),
+            Err(error) => error,
+        };
+        lag.note_failed_sample();
+        self.mover.bear(&error)
     }
 
     /// Applies one round of the commands that have arrived. The round stops taking commands when the queue of writes is

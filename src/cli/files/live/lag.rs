@@ -70,9 +70,13 @@ impl Lag {
         self.samples.back().map_or(0, |sample| sample.offset - self.applied)
     }
 
-    /// Whether the copy has all that the source had at `time`, and the source's writers seem to have stopped.
+    pub(super) fn has_applied(&self, offset: u64) -> bool {
+        self.applied >= offset
+    }
+
+    /// Whether the copy has all that the source had at `time`, and the source is quiet and still answers.
     pub(super) fn is_complete_since(&self, time: Instant) -> bool {
-        self.in_step_at >= time.max(self.written_by + SOURCE_QUIET)
+        !self.is_interrupted && self.in_step_at >= time.max(self.written_by + SOURCE_QUIET)
     }
 }
 
@@ -108,5 +112,7 @@ mod tests {
         assert!(!lag.is_complete_since(at(1)));
         lag.note_sample(at(6), 10);
         assert!(lag.is_complete_since(at(1)));
+        lag.note_failed_sample();
+        assert!(!lag.is_complete_since(at(1)), "the source may have been demoted");
     }
 }

@@ -4,9 +4,12 @@
 //! drops a replica that is too slow. After a break the thread resumes behind the last whole command, so it passes on
 //! each command once.
 
+use super::address::Peer;
 use super::connection::{
     Connection, Dialer, Meanwhile, accepted, malformed, read_command, read_line, read_reply, request,
 };
+use super::sentinels::Sentinels;
+use super::source::Info;
 use crate::limits::{SOURCE_ACK_EVERY, SOURCE_RETRY_AFTER};
 use crate::spool::Spool;
 use bytes::Bytes;
@@ -49,8 +52,11 @@ pub(super) struct Link {
 pub(super) enum End {
     /// The source no longer has the commands that were missed during a break.
     Gap,
-    /// The source has a different replication id than before, so its offsets no longer match the copy.
+    /// The source has another replication id than before or has gone back in time, so its offsets do not match the
+    /// copy.
     OtherHistory,
+    /// The source's sentinels have chosen this master, and the commands are still those of the old one.
+    Replaced(Peer),
     Failed(String),
 }
 
@@ -67,6 +73,8 @@ struct State {
     received: Position,
     /// The offset up to which all commands are in the cluster. The source is told this one.
     applied: u64,
+    /// The hellos are read as they arrive, because only then is it known to which history they belong.
+    sentinels: Sentinels,
     /// What has happened to the connection, for the user.
     news: Vec<String>,
     end: Option<End>,
@@ -157,7 +165,12 @@ fn start(
 
 impl Link {
     /// Begins to receive the commands on a connection whose snapshot has arrived.
-    pub(super) fn open(dialer: Dialer, connection: Connection, received: Position) -> io::Result<Self> {
+    pub(super) fn open(
+        dialer: Dialer,
+        connection: Connection,
+        received: Position,
+        sentinels: Sentinels,
+    ) -> io::Result<Self> {
         let spool = Spool::new()?;
         let file = spool.reader()?;
         let state = State {
@@ -165,6 +178,7 @@ impl Link {
             written_bytes: 0,
             received,
             applied: 0,
+            sentinels,
             news: Vec::new(),
             end: None,
             is_dropped: false,
@@ -198,6 +212,10 @@ impl Link {
 
     pub(super) fn received(&self) -> Position {
         self.shared.lock().received.clone()
+    }
+
+    pub(super) fn sentinels(&self) -> Sentinels {
+        self.shared.lock().sentinels.clone()
     }
 
     pub(super) fn acknowledge(&self, applied: u64) {
@@ -275,6 +293,10 @@ impl Shared {
             let offset = start + incoming.bytes;
             let record = [&offset.to_le_bytes()[..], &request(&words)].concat();
             let mut state = self.lock();
+            let State { sentinels, received, .. } = &mut *state;
+            if let Some(master) = sentinels.note(&words, &received.history, Instant::now()) {
+                return Err(End::Replaced(master));
+            }
             state.spool.write_all(&record).map_err(|error| End::Failed(error.to_string()))?;
             state.written_bytes += record.len() as u64;
             state.received.offset = offset;
@@ -288,21 +310,34 @@ impl Shared {
         loop {
             let started = self.check_wanted().and_then(|()| {
                 let mut connection = dialer.dial(&mut meanwhile)?;
-                start(&mut connection, Some(&known), &mut meanwhile).map(|start| (connection, start))
+                if has_gone_back(&Info::ask(&mut connection, "replication", &mut meanwhile)?, &known)? {
+                    return Ok(None);
+                }
+                start(&mut connection, Some(&known), &mut meanwhile).map(|start| Some((connection, start)))
             });
             match started {
-                Ok((connection, Start::Continue(history))) => {
+                Ok(Some((connection, Start::Continue(history)))) => {
                     self.lock().received.history = history.unwrap_or(known.history);
                     return Ok(connection);
                 }
-                Ok((_, Start::Snapshot(new))) if new.history == known.history => return Err(End::Gap),
-                Ok((_, Start::Snapshot(_))) => return Err(End::OtherHistory),
+                Ok(Some((_, Start::Snapshot(new)))) if new.history == known.history => return Err(End::Gap),
+                Ok(Some((_, Start::Snapshot(_))) | None) => return Err(End::OtherHistory),
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                     return Err(End::Failed(error.to_string()));
                 }
                 Err(_) => std::thread::sleep(SOURCE_RETRY_AFTER),
             }
         }
+    }
+}
+
+/// Whether the source is a master that has less of its history than the copy, as after its machine was rolled back. Its
+/// snapshot must not replace the copy. For a replica that is a passing error, because it catches up with its master.
+fn has_gone_back(info: &Info, known: &Position) -> io::Result<bool> {
+    let Position { history, offset } = info.position()?;
+    match history == known.history && offset < known.offset {
+        true if info.field("role") == Some("slave") => Err(ErrorKind::ResourceBusy.into()),
+        is_behind => Ok(is_behind),
     }
 }
 
@@ -325,5 +360,20 @@ impl Read for Queue {
             (self.read_bytes, state.written_bytes) = (0, 0);
         }
         Ok(length)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_master_that_is_behind_the_copy_has_lost_data_and_a_replica_is_waited_for() {
+        let gone_back = |role: &str, offset: u64| {
+            let info = Info(format!("role:{role}\r\nmaster_replid:h\r\nmaster_repl_offset:{offset}\r\n"));
+            has_gone_back(&info, &Position { history: "h".to_owned(), offset: 50 }).ok()
+        };
+        assert_eq!([gone_back("master", 49), gone_back("master", 50)], [Some(true), Some(false)]);
+        assert_eq!([gone_back("slave", 49), gone_back("slave", 50)], [None, Some(false)]);
     }
 }

@@ -7,16 +7,21 @@
 //!          '-- source --> DUMP of doubtful keys ---------'
 //! ```
 //! This file has the order of the steps, and what the user is told. `mover` drives the replica, and `follow` feeds it
-//! the commands.
+//! the commands. `ending` decides when the copy is complete, from what `sentinels` and `group` know of a failover.
 
 mod address;
 mod changes;
 mod connection;
+mod doubt;
+mod ending;
 mod follow;
+mod group;
 mod lag;
 mod link;
+mod lookout;
 mod mover;
 mod replica;
+mod sentinels;
 mod source;
 mod survey;
 mod target;
@@ -34,6 +39,7 @@ use crate::output::{Output, bytes_cell, cells, joined, object};
 use crate::progress::Progress;
 use changes::Name;
 use connection::Dialer;
+use doubt::Doubt;
 use follow::Follower;
 use gtstore_client::StoreOptions;
 use gtstore_protocol::limits::LARGE_VALUE_BYTES_DEFAULT;
@@ -42,8 +48,10 @@ use gtstore_protocol::text::{counted, printable};
 use gtstore_server::console::say;
 use gtstore_values::rdb::snapshot::Snapshot;
 use link::{Link, Received};
+use lookout::Lookout;
 use mover::{Counts, Mover, Stop, other_history};
 use replica::Replica;
+use sentinels::Sentinels;
 use signal_hook::consts::SIGTERM;
 use source::{Info, Source, unless_interrupted};
 use std::io::{self, BufReader, ErrorKind, Seek, Write};
@@ -82,6 +90,8 @@ struct Run<'a> {
     source: Source,
     info: Info,
     counts: Counts,
+    /// Looks for a server that replaces the source; `None` without `--follow`.
+    lookout: Option<Lookout>,
 }
 
 pub(crate) fn import(options: &StoreOptions, out: &mut Output<'_>, asked: &Live) -> CommandResult {
@@ -98,6 +108,7 @@ pub(crate) fn import(options: &StoreOptions, out: &mut Output<'_>, asked: &Live)
                 say(format_args!("gtstore: {why}. Copying it anew"));
             }
             Err(Stop::Anew(why)) => return Err(incomplete(Failure::error(why), &target, asked)),
+            Err(Stop::Doubted(doubt)) => return Err(doubted(&doubt, asked)),
             Err(Stop::Failed(failure)) => return Err(incomplete(failure, &target, asked)),
         }
     }
@@ -128,6 +139,15 @@ fn incomplete(failure: Failure, target: &Target, asked: &Live) -> Failure {
         false if !asked.follows => "The copy is not complete. The import can be repeated.",
         false => "The copy is not complete, so do not switch to it. Repeat the import with --flush.",
     })
+}
+
+/// The failure of a copy that equals its source, where only the user can know whether that is enough.
+fn doubted(doubt: &Doubt, asked: &Live) -> Failure {
+    Failure::error(doubt.to_string()).followed_by(&format!(
+        "The cluster has all that {} has sent, but may lack writes that went to another server. Switch only if you \
+         know that none did. Otherwise repeat the import from the present master, with --flush.",
+        asked.address
+    ))
 }
 
 impl<'a> Run<'a> {
@@ -165,7 +185,8 @@ impl<'a> Run<'a> {
                 .and_then(|_| source.keys_of(&["GET".into(), any.key]))
                 .map_err(|error| unreadable(asked, &error))?;
         }
-        Ok(Self { asked, source, info, counts: Counts::default() })
+        let lookout = asked.follows.then(|| Lookout::start(source.dialer.clone(), &info)).transpose()?;
+        Ok(Self { asked, source, info, counts: Counts::default(), lookout })
     }
 
     /// Copies one snapshot, and follows the changes behind it if that was asked for. `history` is the replication id
@@ -198,10 +219,8 @@ impl<'a> Run<'a> {
             databases.try_for_each(|&database| mover.claim(database, offset))?;
             mover.load(&mut received, survey.total().keys)?;
             received.file.set_len(0)?;
-            if mover.link.is_none() {
-                return Ok(());
-            }
-            Follower::new(&mut mover, asked_at, offset, survey.stream_database).follow()
+            let Some(lookout) = &mut self.lookout else { return Ok(()) };
+            Follower::new(&mut mover, lookout, asked_at, offset, survey.stream_database).follow()
         };
         let copied = copy();
         mover.progress.clear();
@@ -221,7 +240,11 @@ impl<'a> Run<'a> {
             };
             let received = dialer.dial(&mut unless_interrupted).and_then(|mut connection| {
                 let received = link::receive(&mut connection, follows, &mut unless_interrupted, &mut show)?;
-                let link = follows.then(|| Link::open(dialer.clone(), connection, received.position.clone()));
+                let link = follows.then(|| {
+                    let has_subscribers = self.info.number("pubsub_channels") != Some(0);
+                    let sentinels = Sentinels::new(dialer.address.aliases(), has_subscribers, Instant::now());
+                    Link::open(dialer.clone(), connection, received.position.clone(), sentinels)
+                });
                 Ok((received, link.transpose()?))
             });
             progress.clear();

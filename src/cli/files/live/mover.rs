@@ -2,6 +2,7 @@
 //! whose state in the cluster is uncertain ("doubtful"), and retries after temporary failures.
 
 use super::changes::Name;
+use super::doubt::Doubt;
 use super::lag::Lag;
 use super::link::{End, Link, Received};
 use super::replica::Replica;
@@ -61,6 +62,8 @@ pub(super) enum Stop {
     Failed(Failure),
     /// The import must start over with a new snapshot of the source. The text gives the reason.
     Anew(&'static str),
+    /// The copy equals the source, but the writers may have used another server.
+    Doubted(Doubt),
 }
 
 impl<T: Into<Failure>> From<T> for Stop {
@@ -236,6 +239,10 @@ impl Mover<'_> {
                 "the source no longer has the changes that were missed; a larger repl-backlog-size avoids that",
             )),
             Some(End::OtherHistory) => Err(other_history().into()),
+            Some(End::Replaced(master)) => Err(Failure::error(format!(
+                "the source has been replaced: its sentinels have made {master} the master. Import from there"
+            ))
+            .into()),
             Some(End::Failed(why)) => {
                 Err(Failure::error(format!("the source cannot be followed: {why}")).into())
             }
@@ -325,6 +332,6 @@ impl Mover<'_> {
 pub(super) fn other_history() -> Failure {
     Failure::error(
         "the source has restarted or was replaced, and cannot say what has changed. The cluster keeps what was copied; \
-         if the source has its data, repeat the import with --flush",
+         if the source or its successor has the data, import that anew",
     )
 }

@@ -1,7 +1,7 @@
 //! Ordinary commands to the source, beside its replication: its facts, its position, and the present values of keys.
 
 use super::changes::Name;
-use super::connection::{Connection, Dialer, accepted, malformed, read_reply, request, words_of};
+use super::connection::{Connection, Dialer, Meanwhile, accepted, malformed, read_reply, request, words_of};
 use super::link::Position;
 use crate::files::collection::commands::Words;
 use crate::interrupt;
@@ -16,6 +16,7 @@ pub(super) struct Source {
 }
 
 /// The reply to INFO.
+#[derive(Clone)]
 pub(super) struct Info(pub(super) String);
 
 /// The values of some keys at one moment.
@@ -45,14 +46,14 @@ impl Source {
         Info::of(self.ask(&[request(&["INFO", section])])?.pop())
     }
 
-    /// The source's current replication id and offset. Fails if the source is itself a replica that has lost its
-    /// master, because its offset may then be out of date.
-    pub(super) fn position(&mut self) -> io::Result<Position> {
+    /// The source's current replication id and offset, and the INFO that has them. Fails if the source is itself a
+    /// replica that has lost its master, because its offset may then be out of date.
+    pub(super) fn position(&mut self) -> io::Result<(Position, Info)> {
         let info = self.info("replication")?;
         if info.field("master_link_status") == Some("down") {
             return Err(io::Error::other("it is a replica, and has lost its master"));
         }
-        info.position()
+        Ok((info.position()?, info))
     }
 
     /// Reads keys in one transaction, together with the position up to which their values have all changes.
@@ -137,6 +138,14 @@ fn set_progress(key: &Bytes, group: &Reply) -> Option<Words> {
 }
 
 impl Info {
+    pub(super) fn ask(
+        connection: &mut Connection,
+        section: &str,
+        meanwhile: Meanwhile<'_>,
+    ) -> io::Result<Self> {
+        Self::of(Some(connection.ask(&["INFO", section], meanwhile)?))
+    }
+
     fn of(reply: Option<Reply>) -> io::Result<Self> {
         let Reply::Bulk(text) = accepted(reply.ok_or_else(malformed)?)? else { return Err(malformed()) };
         Ok(Self(String::from_utf8_lossy(&text).into_owned()))
@@ -151,8 +160,12 @@ impl Info {
         self.fields().find(|field| field.0 == name).map(|field| field.1)
     }
 
-    fn position(&self) -> io::Result<Position> {
-        let offset = self.field("master_repl_offset").and_then(|offset| offset.parse().ok());
+    pub(super) fn number(&self, name: &str) -> Option<u64> {
+        self.field(name)?.parse().ok()
+    }
+
+    pub(super) fn position(&self) -> io::Result<Position> {
+        let offset = self.number("master_repl_offset");
         let (history, offset) = self.field("master_replid").zip(offset).ok_or_else(malformed)?;
         Ok(Position { history: history.to_owned(), offset })
     }

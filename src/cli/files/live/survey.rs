@@ -118,6 +118,9 @@ impl Survey {
         if info.field("role") == Some("slave") {
             warnings.push("the source is a replica, and may lack its master's latest writes".to_owned());
         }
+        if info.field("slave_read_only") == Some("0") {
+            warnings.push("the source is a writable replica, and --follow misses writes to it".to_owned());
+        }
         if self.was_taking_slots {
             warnings.push("the source was taking over slots, and had only some of their keys".to_owned());
         }
@@ -162,7 +165,7 @@ fn missing_commands(info: &Info) -> Vec<String> {
 }
 
 /// The value of a name in a list such as `calls=1,usec=2`.
-fn inner<'a>(list: &'a str, name: &str) -> Option<&'a str> {
+pub(super) fn inner<'a>(list: &'a str, name: &str) -> Option<&'a str> {
     list.split(',').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
 }
 

@@ -1,11 +1,11 @@
 //! The replica between a model of a master and a model of the cluster, with lag, expiries and lost writes.
 
-use super::changes::{Change, Name, changes_of};
-use super::replica::{Outcome, Replica};
-use super::source::Dumped;
-use super::values::{self, Room};
 use crate::files::collection::commands::Words;
 use crate::files::collection::stream::DROPPED_PENDING;
+use crate::files::live::changes::{Change, Name, changes_of};
+use crate::files::live::replica::{Outcome, Replica};
+use crate::files::live::source::Dumped;
+use crate::files::live::values::{self, Room};
 use bytes::Bytes;
 use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::ring::Level;
