@@ -105,11 +105,6 @@ pub(crate) const REDIS_WAITED_KEYS_MAX: usize = 1024;
 /// redirect it back and forth. If a connection is only presumed to be a cluster client's, MOVED replies also stop this
 /// long after the first one, since a plain client cannot follow them.
 pub const REDIS_MAP_MS: u64 = 1000;
-/// A stall of this node, in microseconds, after which a Redis client may have given up and gone to another node.
-pub(crate) const REDIS_STALL_US: u64 = 1_000_000;
-/// How long requests that may have waited through a stall are held, in milliseconds. If their client has hung up, the
-/// end of its input is read in the next turn.
-pub const REDIS_STALE_WAIT_MS: u64 = 5;
 /// The pause between two looks for a new master while a client listens for Sentinel's events, in milliseconds.
 pub const SENTINEL_LOOK_MS: u64 = 100;
 /// How long a new master must last before it is published, in milliseconds. After a failure, a node may name several

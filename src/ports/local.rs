@@ -190,14 +190,19 @@ impl Attempts {
             self.pauses = self.pauses.saturating_add(1);
             return Ok(until);
         }
-        Err(match reason {
+        Err(self.failure(reason))
+    }
+
+    /// Why the request has failed, if it is not repeated after this refusal.
+    pub(crate) fn failure(&self, reason: Rejection) -> Rejection {
+        match reason {
             // `Held` (a prepared transaction holds the key) is stored with the key as this write's result. It therefore
             // proves that no earlier attempt was applied either.
             Rejection::Held => reason,
             _ if self.may_be_applied => Rejection::Unconfirmed,
             Rejection::Unconfirmed => Rejection::NoQuorum,
             _ => reason,
-        })
+        }
     }
 }
 

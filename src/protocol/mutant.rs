@@ -521,6 +521,8 @@ mutants! {
     LeaveSlowLeader,
     /// An owner takes over from a leader that it does not hear, although others do.
     LeadAcrossRift,
+    /// An owner that is cut off from a shard's majority stays its leader, because other nodes hear all owners.
+    LeadWhenApart,
     /// A node that has been away leads again before it has caught up.
     LeadWhileBehind,
     /// A node marks a peer as down only because another node says so.
@@ -640,6 +642,20 @@ mutants! {
     ListenAfterLeaving,
     /// A node that has long been cut off keeps its publishers and blocked clients.
     ListenWhenCutOff,
+    /// A node that has been out of touch with most others goes on serving the Redis connections from before.
+    KeepClientsAfterLapse,
+    /// After such a lapse, the Redis port still repeats the commands that it had taken before.
+    RetryAfterLapse,
+    /// After such a lapse, the node still runs or forwards the writes that its ports had given it before.
+    RunAfterLapse,
+    /// A Redis command that has waited for the owners of its keys runs when they are back, however late that is.
+    RunAfterReunion,
+    /// A leader runs a transaction that has waited in a peer's link through an outage.
+    RunLateTransaction,
+    /// A sentinel names another master so soon that the old one may come back without having closed its clients.
+    NameBeforeLapse,
+    /// A sentinel names a master although no majority of that master's fellow owners is in reach.
+    NameWithoutMajority,
     /// Keyspace events are sent although their proposal has failed.
     NotifyUndecided,
     /// An erasure rewrites the logs while its keys' tombstones are still there.

@@ -4,8 +4,7 @@
 
 use super::stage::{ONE, Stage, TWO};
 use gtstore_ports::limits::{
-    REDIS_MAP_MS, REDIS_STALE_WAIT_MS, SENTINEL_ASKED_MS, SENTINEL_LOOK_MS, SENTINEL_REFUSED_MS,
-    SENTINEL_SETTLED_MS,
+    REDIS_MAP_MS, SENTINEL_ASKED_MS, SENTINEL_LOOK_MS, SENTINEL_REFUSED_MS, SENTINEL_SETTLED_MS,
 };
 use gtstore_ports::redis::session::{ConnAction, Order};
 use gtstore_protocol::types::ConnId;
@@ -230,15 +229,18 @@ fn a_node_that_is_no_sentinel_says_so_and_closes_nobody() {
 }
 
 #[test]
-fn requests_that_waited_through_a_stall_run_only_if_their_client_is_still_there() {
-    let mut stage = stage();
-    stage.send_stale(ONE, "SET k old\nBRPOP jobs 0\n");
-    stage.send_stale(TWO, "GET k\n");
-    stage.sessions.end_input(ONE);
-    stage.turns();
-    assert_eq!((stage.jobs.len(), stage.action(ONE)), (0, ConnAction::End));
-    stage.pass_ms(REDIS_STALE_WAIT_MS);
-    assert_eq!((stage.ask(TWO, ""), stage.heard(ONE)), ("$-1".to_owned(), String::new()));
+fn a_client_that_is_let_go_gets_the_results_in_flight_but_no_error_and_starts_nothing_more() {
+    let mut stage = Stage::with(Order::Slot);
+    stage.send(ONE, "INCR a\nPING\nINCR b\n");
+    stage.send(TWO, "INCR c\n");
+    stage.sessions.let_clients_go();
+    assert_eq!((stage.ask(ONE, "INCR d").as_str(), stage.action(ONE)), (":1", ConnAction::End));
+
+    let mut stage = Stage::with(Order::Slot);
+    stage.send(ONE, "INCR a\n");
+    stage.sessions.let_clients_go();
+    stage.fail(Fate::Unknown, "ERR outcome unknown");
+    assert_eq!((stage.heard(ONE), stage.action(ONE)), (String::new(), ConnAction::End));
 }
 
 #[test]

@@ -204,12 +204,6 @@ impl Stage {
         );
     }
 
-    /// Sends bytes that have waited through a stall of the node.
-    pub fn send_stale(&mut self, conn: ConnId, bytes: &str) {
-        self.sessions.receive_stale(self.now.mono, conn, bytes.into());
-        self.turns();
-    }
-
     /// Gives a sector to another node.
     pub fn move_sector(&mut self, sector: usize, node: u32) {
         self.nodes.0.sectors[sector].slots = vec![Slot::Settled(NodeId(node))];

@@ -2,7 +2,7 @@
 
 use super::process::{LinkKey, ProcId, Process, Running};
 use super::swarm::Setup;
-use super::world::{MANAGER, World};
+use super::world::{MANAGER, PortOptions, World};
 use gtstore_engine::testing::{Rng, SimDisk};
 use gtstore_engine::{FileName, LogWriter};
 use gtstore_node::{self as node, Node};
@@ -36,12 +36,17 @@ fn kill_starts(disk: &mut SimDisk, options: &node::Options) -> Option<bool> {
     undisturbed
 }
 
-fn open_node(process: &mut Process, setup: Setup, fresh: u128) -> Result<Running, String> {
+fn open_node(
+    process: &mut Process,
+    setup: Setup,
+    ports: PortOptions,
+    fresh: u128,
+) -> Result<Running, String> {
     let Setup { tuning, planted, .. } = setup;
     let options = node::Options {
         addr: process.name.clone(),
         client_addr: None,
-        redis_addr: None,
+        redis_addr: ports.redis_addr(&process.name),
         sentinel_addr: None,
         machine: String::new(),
         zone: process.zone.clone(),
@@ -95,7 +100,7 @@ impl World {
         if self.procs[proc.0].is_manager() {
             return self.open_manager(proc, fresh);
         }
-        open_node(&mut self.procs[proc.0], self.setup, fresh)
+        open_node(&mut self.procs[proc.0], self.setup, self.port_options, fresh)
     }
 
     /// Starts the manager or a node, for the first time or again.

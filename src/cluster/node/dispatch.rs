@@ -239,7 +239,12 @@ impl Node {
                 self.requests.strong.tend(from, shard, &stale, &mut self.env);
             }
             PeerRequest::Forget { shard, floor, dead } => replica.forget_dead(shard, floor, &dead, base),
-            PeerRequest::Steps(steps) => self.requests.on_steps(requester.conn, steps, &mut self.env),
+            PeerRequest::Steps(steps) => self.requests.on_steps(requester.conn, steps, false, &mut self.env),
+            PeerRequest::TimedSteps { time_left, steps } => {
+                let is_late =
+                    deadline_of(time_left).is_none() && !base.is_planted(Mutant::RunLateTransaction);
+                self.requests.on_steps(requester.conn, steps, is_late, &mut self.env);
+            }
             PeerRequest::Wait(notes) => {
                 self.requests.strong.on_wait_notes(from, Some(requester.conn), notes, &mut self.env);
             }
@@ -346,7 +351,10 @@ impl Node {
                 self.learn_fence(&heartbeat);
                 self.env.peers.compare_epoch(from, heartbeat.vitals.epoch, &mut self.env.base);
             }
-            ClusterReply::Heard { node, ms_ago } => self.env.peers.told_of(node, from, ms_ago),
+            ClusterReply::Heard { node, ms_ago } => {
+                self.env.peers.told_of(node, from, ms_ago);
+                self.notice_news_of(node);
+            }
             ClusterReply::Gossip { rumors } => self.hear_rumors(&rumors),
             ClusterReply::Time { asked, wall } => {
                 self.env.peers.note_clock(from, asked, wall, self.env.now());
@@ -532,6 +540,7 @@ fn is_request_traffic(input: &Input) -> bool {
                     | Request::ConfirmChosen { .. }
                     | Request::Propose(_)
                     | Request::Steps(_)
+                    | Request::TimedSteps { .. }
                     | Request::Post(_)
                     | Request::Wait(_)
                     | Request::Tend { .. }

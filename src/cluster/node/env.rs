@@ -7,7 +7,7 @@ use super::peers::{Peers, Report};
 use super::replica::Replica;
 use super::traffic::Traffic;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::Table;
+use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::types::{
     Health, Instant, KeyspaceId, NodeId, Now, Room, SectorId, Shard, Stamp, WallMs,
 };
@@ -24,6 +24,8 @@ pub struct Env {
     pub traffic: Traffic,
     /// Whether this node has been away and has not caught up yet: see `returning`.
     pub is_behind: bool,
+    /// Whether a cut keeps this node from the majority of some strong shard that it holds: see `returning`.
+    pub is_apart: bool,
 }
 
 /// How well a node could lead strong shards, from best to worst.
@@ -34,6 +36,8 @@ pub enum Fitness {
     Impaired,
     /// The node has been away, and may lack writes.
     Behind,
+    /// The node is cut off from most owners of some shard, which may be the one in question.
+    Apart,
     Unfit,
 }
 
@@ -138,27 +142,42 @@ impl Env {
     fn first_serving(&self, shard: Shard, responsive_at: Option<Instant>) -> Option<NodeId> {
         let (mut best, mut best_fitness) = (None, Fitness::Unfit);
         for node in self.base.view.leaders(shard) {
-            match self.fitness(node, responsive_at) {
+            let cannot_win = self.is_apart && node == self.me() && !self.reaches_majority(shard);
+            match if cannot_win { Fitness::Unfit } else { self.fitness(node, responsive_at) } {
                 Fitness::Sound => return Some(node),
                 fitness if fitness < best_fitness => (best, best_fitness) = (Some(node), fitness),
-                Fitness::Impaired | Fitness::Behind | Fitness::Unfit => {}
+                Fitness::Impaired | Fitness::Behind | Fitness::Apart | Fitness::Unfit => {}
             }
         }
         best
     }
 
+    /// Whether this node can send requests to a majority of a shard's owners. A leader's proposals take no relay.
+    pub fn reaches_majority(&self, shard: Shard) -> bool {
+        let majority = self.base.view.majority(shard);
+        majority.decides(majority.select(|node| self.reaches(node)), 0)
+    }
+
+    /// Whether this node tells its peers that it is apart. All nodes must rank it alike, and so it goes by this too.
+    pub fn is_known_apart(&self) -> bool {
+        self.is_apart && self.base.view.level() >= Level::TWELVE
+    }
+
     /// How well a node could lead. With `responsive_at`, a node that is not answering probes at that time is unfit.
     pub fn fitness(&self, node: NodeId, responsive_at: Option<Instant>) -> Fitness {
-        let (room, is_damaged, is_behind) = if node == self.me() {
-            (self.replica.room(), self.replica.engine.quarantined().next().is_some(), self.is_behind)
+        let (room, is_damaged, is_behind, is_apart) = if node == self.me() {
+            let is_damaged = self.replica.engine.quarantined().next().is_some();
+            (self.replica.room(), is_damaged, self.is_behind, self.is_known_apart())
         } else {
             let is_ignored = self.is_planted(Mutant::LeadAcrossRift) && !self.reaches(node);
             let serving = self.peers.report_if_serving(node, responsive_at).filter(|_| !is_ignored);
-            let Some(Report { vitals, is_behind, is_stale }) = serving else { return Fitness::Unfit };
+            let Some(Report { vitals, is_behind, is_apart, is_stale }) = serving else {
+                return Fitness::Unfit;
+            };
             // A peer that has restarted or been down may lack writes, so it counts as behind until its next heartbeat.
             // That does not apply if this node is behind itself: it was then the one that was away.
             let may_be_behind = is_stale && !self.is_behind && self.base.view.defers_leading();
-            (vitals.room, vitals.damaged > 0, is_behind || may_be_behind)
+            (vitals.room, vitals.damaged > 0, is_behind || may_be_behind, is_apart)
         };
         let lacks_memory = match node == self.me() {
             true => self.replica.pressure().refuses_puts(),
@@ -166,6 +185,7 @@ impl Env {
         };
         match room {
             Room::Full => Fitness::Unfit,
+            Room::Enough | Room::Low if is_apart => Fitness::Apart,
             Room::Enough | Room::Low if is_behind && !self.is_planted(Mutant::LeadWhileBehind) => {
                 Fitness::Behind
             }

@@ -3,7 +3,7 @@
 //! error.
 
 use super::Node;
-use super::env::Env;
+use super::env::{Env, Fitness};
 use crate::limits::CHANNELS_KEPT_MS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::MemberState;
@@ -40,14 +40,26 @@ impl Node {
         }
     }
 
-    /// The owner to which this node would pass a strong shard's requests now. There is none if the node is stopping or
-    /// has left, or if no majority of the shard's owners answers it, directly or through another node.
+    /// The node to which this one sends the clients that ask for a strong shard's leader. That is the leader, or this
+    /// node if it reaches the leader only through another. There is none if this node is stopping or has left, or
+    /// cannot have the shard's requests served.
     #[must_use]
     pub fn serving_leader_of(&self, shard: Shard) -> Option<NodeId> {
-        let (env, majority) = (&self.env, self.env.base.view.majority(shard));
-        let heard = majority.select(|node| env.hears(node) || env.peers.relay_to(node).is_some());
-        let serves = majority.decides(heard, 0) && !env.base.is_stopping && !env.has_left();
-        env.acting_leader_of(shard).filter(|_| serves)
+        let (env, me, majority) = (&self.env, self.env.me(), self.env.base.view.majority(shard));
+        // Requests leave a silent leader sooner than clients may. It must be sure to close their old connections.
+        let is_slow = |&node: &NodeId| {
+            env.peers.may_be_slow(node, env.now()) && !env.is_planted(Mutant::NameBeforeLapse)
+        };
+        let leader = env.leader_of(shard).filter(is_slow).or_else(|| env.acting_leader_of(shard))?;
+        // If even the best owner is apart, only this node's own links show whether somebody can lead.
+        let must_lead = leader == me || env.fitness(leader, None) == Fitness::Apart;
+        let heard = majority.select(|node| {
+            env.hears(node) || (!must_lead && (is_slow(&node) || env.peers.relay_to(node).is_some()))
+        });
+        let has_majority = majority.decides(heard, 0) || env.is_planted(Mutant::NameWithoutMajority);
+        let may_lead = !must_lead || env.base.view.route_of(shard).is_holder;
+        let serves = has_majority && may_lead && !env.base.is_stopping && !env.has_left();
+        serves.then_some(if must_lead || env.peers.relay_to(leader).is_some() { me } else { leader })
     }
 
     /// Whether this node is [`Isolation::Left`].

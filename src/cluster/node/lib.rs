@@ -34,6 +34,7 @@ mod intake;
 mod invariants;
 pub mod io;
 mod isolation;
+mod lapse;
 mod lasting;
 mod leave;
 pub mod limits;
@@ -61,6 +62,7 @@ mod view;
 
 pub use filter::Bit;
 pub use isolation::Isolation;
+pub use lapse::Lapses;
 pub use options::Options;
 pub use peers::RedisPorts;
 pub use peers::lives_fault;
@@ -93,6 +95,7 @@ use gtstore_protocol::wire::hello;
 use gtstore_values::events::Classes;
 use handover::Handover;
 use io::{Input, Output};
+use lapse::Silences;
 use lasting::Lasting;
 use leave::Departure;
 use peers::{Incarnations, Peers};
@@ -121,6 +124,7 @@ pub struct Node {
     flushes: Flushes,
     lasting: Lasting,
     handover: Handover,
+    silences: Silences,
     is_manager_up: bool,
     /// Whether the peers were last told that this node is behind.
     is_announced_behind: bool,
@@ -160,6 +164,7 @@ impl Node {
             faults: Faults::new(options.allow_fault_injection),
             env: Env {
                 is_behind: view.defers_leading(),
+                is_apart: false,
                 traffic: Traffic::new(&options),
                 base: Base::new(options, view),
                 replica,
@@ -173,6 +178,7 @@ impl Node {
             flushes: Flushes::default(),
             lasting: Lasting::default(),
             handover: Handover::default(),
+            silences: Silences::default(),
             is_manager_up: false,
             is_announced_behind: false,
             reports_unanswered: 0,
@@ -412,6 +418,7 @@ impl Machine for Node {
             self.start();
         }
         self.notice_stall();
+        self.notice_lapse();
         if self.faults.admit(&input) {
             self.dispatch(input);
         }
@@ -425,6 +432,7 @@ impl Machine for Node {
             Some(self.report_at.min(self.env.peers.schedule.wake()).min(self.upkeep.wake())),
             self.env.base.pending.next_wake(),
             self.engine().deadline(),
+            self.silences.review_at,
             self.drain.look_at,
             self.failovers.deadline(),
             self.flushes.deadline(),

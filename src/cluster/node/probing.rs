@@ -30,7 +30,10 @@ impl Node {
             self.env.peers.forgive(now, late_us);
         }
         let me = self.env.replica.identity.actor();
-        for (peer, next) in self.env.peers.tick(now) {
+        let due = self.env.peers.tick(now);
+        self.review_silences();
+        self.check_apart();
+        for (peer, next) in due {
             if next == (Next::AskOthers { verdict: true }) {
                 self.go_on_without(peer);
             }
@@ -73,7 +76,9 @@ impl Node {
     /// Records that a peer has replied to any request, and resumes work for it if it had been silent.
     pub(super) fn hear(&mut self, peer: NodeId) {
         let (now, before) = (self.env.now(), self.env.peers.health(peer));
-        if self.env.peers.hear(peer, now) && before > Health::Suspected {
+        let was_silent = self.env.peers.hear(peer, now);
+        self.notice_news_of(peer);
+        if was_silent && before > Health::Suspected {
             log::info!("node {peer} answers again");
             self.upkeep.transfers.stream(&mut self.env);
             // The next check delivers its hints.

@@ -6,9 +6,13 @@
 //! ```
 //! The node decides this itself, and says so in its heartbeat, so that all nodes choose the same leaders. It only
 //! steers requests: a node that is behind votes as ever, and leads if no other owner can.
+//!
+//! A node that most owners of a shard cannot reach, although other nodes reach both, is *apart*. It says that in its
+//! heartbeat too, since those other nodes cannot see it. It is behind when the cut ends.
 
 use super::Node;
 use crate::limits::ABSENT_STALL_MS;
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Health, NodeId};
 
 impl Node {
@@ -27,6 +31,32 @@ impl Node {
     /// Notes that the other owners have probably gone on without this node.
     pub(super) fn note_absence(&mut self) {
         self.env.is_behind |= self.env.base.view.defers_leading();
+    }
+
+    /// Decides whether this node is apart. Owners that are merely down do not make it so, because no other owner would
+    /// lead better. But once it is apart it stays so, since news of a node that only third parties hear is irregular.
+    pub(super) fn check_apart(&mut self) {
+        let (env, view) = (&self.env, &self.env.base.view);
+        let is_cut = |node| env.is_apart || env.peers.health(node) == Health::CutOff;
+        let is_apart = env.peers.all().any(is_cut)
+            && !env.is_planted(Mutant::LeadWhenApart)
+            && view.strong_groups().any(|shard| {
+                view.route_of(shard).is_holder
+                    && !env.reaches_majority(shard)
+                    && view.majority(shard).select(is_cut) != 0
+            });
+        if std::mem::replace(&mut self.env.is_apart, is_apart) == is_apart {
+            return;
+        }
+        if is_apart {
+            log::warn!(
+                "this node is cut off from most owners of some strong keys, and lets other nodes lead"
+            );
+        } else {
+            self.note_absence();
+        }
+        let heartbeat = self.heartbeat();
+        self.env.peers.announce(heartbeat, &mut self.env.base);
     }
 
     /// Whether more than half of the nodes with which this one shares sectors are down.

@@ -71,6 +71,7 @@ impl Node {
                 && self.env.base.view.level() >= Level::ELEVEN,
             vitals: self.vitals(),
             is_behind: self.env.is_behind,
+            is_apart: self.env.is_known_apart(),
         }
     }
 
@@ -194,11 +195,11 @@ impl Node {
         self.env.is_planted(mutant)
     }
 
-    /// Where Redis clients reach a peer, if it is well and has a Redis port.
+    /// Where Redis clients reach a peer, if it has a Redis port, and is well or may only be slow.
     #[must_use]
     pub fn redis_addr_of(&self, peer: NodeId) -> Option<&str> {
         let peers = &self.env.peers;
-        let is_current = peers.told(peer) != Told::Nothing && peers.is_well(peer, Lane::Foreground);
+        let is_current = peers.told(peer) != Told::Nothing && peers.may_be_slow(peer, self.env.now());
         peers.redis_ports(peer).filter(|_| is_current)?.redis.as_deref()
     }
 

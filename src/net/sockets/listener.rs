@@ -2,9 +2,10 @@
 
 use super::conn::Phase;
 use super::unauthenticated::Quota;
-use super::{Net, now_if_due};
+use super::{FIRST_LISTENER, Net, now_if_due};
 use crate::limits::ACCEPT_QUEUE_MAX;
 use mio::net::{TcpListener, TcpStream};
+use mio::{Interest, Registry, Token};
 use socket2::{Domain, Socket, Type};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -22,8 +23,11 @@ const ONE_LOST: [ErrorKind; 3] =
 /// A listening socket.
 #[derive(Debug)]
 pub(super) struct Listener {
-    pub(super) socket: TcpListener,
-    speaks: Speaks,
+    /// `None` if the socket was closed to be replaced, and its address could not be bound again yet.
+    socket: Option<TcpListener>,
+    /// The address that is bound.
+    pub(super) addr: SocketAddr,
+    pub(super) speaks: Speaks,
     is_paused: bool,
     /// When to accept next; `None` if the accept queue is empty.
     pub(super) accept_at: Option<Instant>,
@@ -38,14 +42,28 @@ pub(super) enum Speaks {
 }
 
 impl Listener {
-    pub(super) fn bind(addr: SocketAddr, speaks: Speaks) -> io::Result<Self> {
+    /// Listens at `addr`, and registers the socket as the listener with this index.
+    pub(super) fn bind(
+        addr: SocketAddr,
+        speaks: Speaks,
+        registry: &Registry,
+        index: usize,
+    ) -> io::Result<Self> {
         // `mio` would listen with an accept queue of 128.
         let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None)?;
         socket.set_reuse_address(true)?;
         socket.set_nonblocking(true)?;
         socket.bind(&addr.into())?;
         socket.listen(ACCEPT_QUEUE_MAX)?;
-        Ok(Self { socket: TcpListener::from_std(socket.into()), speaks, is_paused: false, accept_at: None })
+        let mut socket = TcpListener::from_std(socket.into());
+        registry.register(&mut socket, Token(FIRST_LISTENER - index), Interest::READABLE)?;
+        Ok(Self {
+            addr: socket.local_addr()?,
+            socket: Some(socket),
+            speaks,
+            is_paused: false,
+            accept_at: None,
+        })
     }
 }
 
@@ -63,7 +81,8 @@ impl Net {
     /// Closes the connections that wait in the accept queues of the Redis listeners.
     pub fn close_waiting_redis(&mut self) {
         for listener in self.listeners.iter().filter(|listener| listener.speaks == Speaks::Redis) {
-            (0..ACCEPT_QUEUE_MAX).map_while(|_| listener.socket.accept().ok()).for_each(drop);
+            let accept = |_| listener.socket.as_ref()?.accept().ok();
+            (0..ACCEPT_QUEUE_MAX).map_while(accept).for_each(drop);
         }
     }
 
@@ -76,11 +95,39 @@ impl Net {
         }
     }
 
+    /// Replaces a listener's socket. The kernel then resets the connections in its accept queue, and those whose
+    /// handshake it has not finished. If the address cannot be bound, that is tried again after a pause.
+    pub(super) fn listen_anew(&mut self, index: usize) {
+        let Some(listener) = self.listeners.get_mut(index) else { return };
+        listener.socket = None;
+        match Listener::bind(listener.addr, listener.speaks, self.poll.registry(), index) {
+            Ok(fresh) => *listener = fresh,
+            Err(error) => {
+                log::warn!("cannot listen on {} for now: {error}", listener.addr);
+                listener.accept_at = Some(Instant::now() + ACCEPT_PAUSE);
+            }
+        }
+    }
+
+    /// Accepts all connections that wait at a listener, as far as there are descriptors for them.
+    pub(super) fn accept_all(&mut self, index: usize) {
+        let now = Instant::now();
+        for _ in 0..(ACCEPT_QUEUE_MAX as usize).div_ceil(ACCEPTS_PER_TURN) {
+            if self.accept_some(index, now) != Some(now) {
+                return;
+            }
+        }
+    }
+
     /// Accepts one turn's quota. Returns when to continue, if more may be waiting.
     fn accept_some(&mut self, index: usize, now: Instant) -> Option<Instant> {
         for _ in 0..ACCEPTS_PER_TURN {
             let Listener { socket, speaks, .. } =
                 self.listeners.get(index).filter(|listener| !listener.is_paused)?;
+            let Some(socket) = socket else {
+                self.listen_anew(index);
+                return self.listeners.get(index)?.accept_at;
+            };
             match (socket.accept(), speaks) {
                 (Ok((socket, peer)), Speaks::Frames) => self.take_in(socket, peer),
                 (Ok((socket, peer)), Speaks::Http) => self.take_in_web(socket, peer),

@@ -33,6 +33,7 @@ mod stream;
 mod tests;
 mod trust;
 mod unauthenticated;
+mod unheard;
 mod web;
 mod web_state;
 mod writing;
@@ -257,10 +258,8 @@ impl Net {
         if self.listeners.len() >= LISTENERS_MAX {
             return Err(io::Error::other("too many listeners"));
         }
-        let mut listener = Listener::bind(addr, speaks)?;
-        let token = Token(FIRST_LISTENER - self.listeners.len());
-        self.poll.registry().register(&mut listener.socket, token, Interest::READABLE)?;
-        let bound = listener.socket.local_addr()?;
+        let listener = Listener::bind(addr, speaks, self.poll.registry(), self.listeners.len())?;
+        let bound = listener.addr;
         self.listeners.push(listener);
         Ok(bound)
     }

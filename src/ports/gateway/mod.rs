@@ -119,7 +119,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// The pseudo-connection for the gateway's requests to the node or manager in this process. No socket has this id.
-pub const OWN: ConnId = ConnId(0);
+pub const OWN: ConnId = gtstore_protocol::wire::local::HTTP_CONN;
 
 /// The gateway's configuration.
 #[derive(Clone, Debug)]

@@ -3,7 +3,8 @@
 use super::run::{Local, Runner, id_of};
 use super::session::{Host, Sessions};
 use crate::limits::REDIS_REPLACED_KEYS_MIN;
-use gtstore_node::{Isolation, Node, RedisPorts};
+use gtstore_node::limits::LAPSE_MS;
+use gtstore_node::{Isolation, Lapses, Node, RedisPorts};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
@@ -19,6 +20,10 @@ pub struct Port {
     /// it.
     pub replaced_keys_min: u64,
     usage: Usage,
+    /// The node's lapses on which the port has acted; `None` before its first turn.
+    lapses: Option<Lapses>,
+    /// Set when the node has had an outage, until the service has told the sockets.
+    pub(crate) had_outage: bool,
 }
 
 /// How INFO reads the figures of the process.
@@ -34,11 +39,24 @@ impl Port {
     /// A port of these parts.
     #[must_use]
     pub fn new(sessions: Sessions, runner: Runner, usage: Usage) -> Self {
-        Self { sessions, runner, replaced_keys_min: REDIS_REPLACED_KEYS_MIN, usage }
+        Self {
+            sessions,
+            runner,
+            replaced_keys_min: REDIS_REPLACED_KEYS_MIN,
+            usage,
+            lapses: None,
+            had_outage: false,
+        }
     }
 
     /// Lets sessions and runner go on until they have a request for the node, or nothing is left to do.
     pub fn advance(&mut self, now: Now, node: &Node) -> Option<LocalRequest> {
+        if node.is_review_due(now.mono) {
+            return None;
+        }
+        if let Some(before) = self.lapses.replace(node.lapses()).filter(|&before| before != node.lapses()) {
+            self.on_lapse(now.mono, node, before.outages != node.lapses().outages);
+        }
         self.pass_replies();
         loop {
             self.sessions
@@ -64,6 +82,23 @@ impl Port {
             if self.pass_replies() == 0 {
                 return None;
             }
+        }
+    }
+
+    /// Lets the clients go after a lapse of the node, and stops their commands. Without an outage the clients have been
+    /// heard all along, so that is needed only if a write has waited for long.
+    #[cold]
+    fn on_lapse(&mut self, now: Instant, node: &Node, is_outage: bool) {
+        let has_waited = self.runner.oldest_write().is_some_and(|since| since.after_ms(LAPSE_MS) <= now);
+        if !is_outage && (!has_waited || node.is_planted(Mutant::RunAfterReunion)) {
+            return;
+        }
+        self.had_outage |= is_outage;
+        if !node.is_planted(Mutant::KeepClientsAfterLapse) {
+            self.sessions.let_clients_go();
+        }
+        if !node.is_planted(Mutant::RetryAfterLapse) {
+            self.runner.halt();
         }
     }
 

@@ -24,7 +24,6 @@ mod watching;
 use crate::auth::{self, Authenticator, Checker};
 use crate::gateway::redis::Visits;
 use crate::gateway::{self, Gateway, direct};
-use crate::limits::REDIS_STALL_US;
 use crate::redis;
 use crate::redis::session::ConnAction;
 use crate::watch::{self, Watches};
@@ -124,6 +123,9 @@ pub enum Output {
     Client(client::Output),
     /// Pass a request of the gateway on to the node or manager. Its connection is [`gateway::OWN`].
     Ask(Question),
+    /// The node has had an [outage](gtstore_node::Lapses::outages). Close the connections of Redis and HTTP from before
+    /// it that the service does not know of, or on which it awaits a request.
+    CloseUnheard,
     /// Send this reply in the same way as a reply of the node or manager.
     Reply { conn: ConnId, request: RequestId, message: ClientReply },
 }
@@ -308,9 +310,6 @@ impl Service {
                     .filter(|_| !self.auth.options.planted.is(Mutant::ServeBeforeLogin));
                 sessions.open(now.mono, conn, (peer, local), caller);
             }
-            RedisEvent::Bytes(bytes) if self.lag_us >= REDIS_STALL_US => {
-                sessions.receive_stale(now.mono, conn, bytes);
-            }
             RedisEvent::Bytes(bytes) => sessions.receive(conn, bytes),
             RedisEvent::Ended => sessions.end_input(conn),
             RedisEvent::Drained => sessions.drained(conn),
@@ -404,6 +403,8 @@ impl Service {
     /// Sends the watches' batches, and passes the logins of Redis sessions to the authenticator. [`flush`](Self::flush)
     /// must be called next.
     pub fn end_turn(&mut self, cx: &mut Context<'_>) {
+        let had_outage = self.redis.as_mut().is_some_and(|redis| std::mem::take(&mut redis.had_outage));
+        cx.out.extend(had_outage.then_some(Output::CloseUnheard));
         self.reply_to_watches(cx);
         self.reply_to_visits(cx);
         let logins: Vec<_> = self.redis.iter_mut().flat_map(|redis| redis.sessions.take_logins()).collect();

@@ -8,6 +8,8 @@ use bytes::Bytes;
 
 /// The id of the pseudo-connection on which the node answers local reads and writes. No real connection has this id.
 pub const CONN: ConnId = ConnId(u64::MAX - 1);
+/// The id of the pseudo-connection on which the HTTP port asks the server in its process. No socket has this id.
+pub const HTTP_CONN: ConnId = ConnId(0);
 /// The request id of the deletes that the node itself makes to evict keys. Nothing waits for their replies.
 pub const UNAWAITED: RequestId = RequestId(u32::MAX as u64);
 

@@ -8,6 +8,7 @@ use std::net::TcpStream;
 /// A connection.
 pub struct Http {
     stream: BufReader<TcpStream>,
+    addr: String,
 }
 
 /// An answer.
@@ -49,7 +50,7 @@ impl Http {
     pub fn to(addr: &str) -> Self {
         let stream = TcpStream::connect(addr).unwrap();
         stream.set_read_timeout(Some(crate::common::PATIENCE)).unwrap();
-        Self { stream: BufReader::new(stream) }
+        Self { stream: BufReader::new(stream), addr: addr.to_owned() }
     }
 
     /// Sends bytes as they are.
@@ -63,11 +64,20 @@ impl Http {
     }
 
     /// One request and its answer. `lines` are further headers, each with its end.
+    ///
+    /// Like a pool of connections, it first replaces one that was closed while idle, as by a node without a majority.
     pub fn ask(&mut self, method: &str, target: &str, lines: &str, body: &[u8]) -> Answer {
+        let socket = self.stream.get_ref();
+        socket.set_nonblocking(true).unwrap();
+        let is_closed = socket.peek(&mut [0]).is_ok_and(|count| count == 0);
+        socket.set_nonblocking(false).unwrap();
+        if is_closed {
+            *self = Self::to(&self.addr);
+        }
         self.try_ask(method, target, lines, body).unwrap()
     }
 
-    /// The same, unless the other side closes the connection.
+    /// The same on this very connection, unless the other side closes the connection.
     pub fn try_ask(&mut self, method: &str, target: &str, lines: &str, body: &[u8]) -> Option<Answer> {
         let length = body.len();
         let head = format!(

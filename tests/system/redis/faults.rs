@@ -62,9 +62,9 @@ fn each_command_is_applied_once_while_a_leader_is_killed() {
 
     cluster.nodes[1].kill();
     let refused = wait_until("a node that knows that it is alone", || {
-        // Such a node closes a connection that it has refused.
-        Some(Client::of(&mut cluster.nodes[0]).ask("INCR count0"))
-            .filter(|reply| !reply.starts_with("-ERR outcome unknown"))
+        // Such a node closes its connections when it notices that, and later each one that it has refused.
+        let reply = Client::of(&mut cluster.nodes[0]).call(&["INCR", "count0"]).ok()?.to_string();
+        Some(reply).filter(|reply| !reply.starts_with("-ERR outcome unknown"))
     });
     assert!(refused.starts_with("-CLUSTERDOWN"), "{refused}");
 }

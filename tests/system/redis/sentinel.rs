@@ -97,13 +97,19 @@ fn a_master_that_was_paused_does_not_run_what_its_clients_have_given_up() {
     for client in [&mut writer, &mut worker, &mut patient] {
         assert_eq!(client.ask("PING"), "PONG");
     }
+    let http_addr = http_addr_of(&mut cluster.nodes[master]);
+    let mut idle = Http::to(&http_addr);
+    assert_eq!(idle.get("/healthz").status, 200);
     cluster.nodes[master].process().signal("STOP");
     let stall = Timer::start(Duration::from_secs(3));
     let stat = format!("/proc/{}/stat", cluster.nodes[master].pid().unwrap());
     wait_until("the stop", || std::fs::read_to_string(&stat).unwrap().contains(") T ").then_some(()));
     writer.send(&encode(&["SET", "kept", "outdated"])).unwrap();
     worker.send(&encode(&["BRPOP", "jobs", "0"])).unwrap();
-    patient.send(&encode(&["ECHO", "still here"])).unwrap();
+    patient.send(&encode(&["SET", "kept", "awaited"])).unwrap();
+    // More than one turn accepts, so that some are still in the accept queue when the node notices its stall.
+    let mut queued: Vec<_> = (0..100).map(|_| Client::connect(&old).unwrap()).collect();
+    queued.iter_mut().for_each(|client| client.send(&encode(&["SET", "kept", "queued"])).unwrap());
     drop((writer, worker));
 
     let next = agreed(&mut cluster, &others);
@@ -113,10 +119,15 @@ fn a_master_that_was_paused_does_not_run_what_its_clients_have_given_up() {
     all_hear(&mut listeners, &old, &new);
     stall.wait_out();
     cluster.nodes[master].process().signal("CONT");
-    assert_eq!(patient.receive().unwrap().text(), "still here");
-    wait_until("the end of both connections", || {
-        patient.run("INFO clients").text().contains("connected_clients:1\r").then_some(())
+    for client in queued.iter_mut().chain([&mut patient]) {
+        assert!(client.receive().is_err());
+    }
+    assert_eq!(idle.line(), "", "an HTTP request may still be on its way");
+    wait_until("the node's return", || {
+        let reply = Client::connect(&old).ok()?.call(&["SET", "back", "yes"]).ok()?;
+        (reply.to_string() == "OK").then_some(())
     });
+    assert_eq!(Http::to(&http_addr).get("/healthz").status, 200);
     assert_eq!([client.ask("GET kept"), client.ask("LLEN jobs")], ["\"newer\"", "1"]);
 }
 
@@ -134,9 +145,6 @@ fn a_master_that_is_cut_off_names_nobody_and_closes_its_clients() {
 
     let mut apart = sentinel(&mut cluster, master);
     wait_until("a node that knows that it is alone", || named(&mut apart).is_none().then_some(()));
-    let refusal = writer.ask("SET kept no");
-    let words = ["-CLUSTERDOWN", "-TRYAGAIN", "-ERR outcome unknown"];
-    assert!(words.iter().any(|word| refusal.starts_with(word)), "{refusal}");
     for client in [&mut writer, &mut worker] {
         assert_eq!(client.receive().unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
     }

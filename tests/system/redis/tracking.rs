@@ -128,12 +128,17 @@ fn tracking_outlives_one_node_and_ends_with_the_second() {
     assert_eq!(next(&mut reader), invalidation("k"));
 
     cluster.nodes[1].kill();
-    wait_until("the last push", || (next(&mut reader) == EVERYTHING).then_some(()));
-    assert_eq!(reader.receive().unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
-    let mut again = Client::of(&mut cluster.nodes[2]);
-    again.ask("HELLO 3");
-    assert!(again.ask("CLIENT TRACKING ON BCAST").starts_with("-CLUSTERDOWN"));
-    assert_eq!(again.ask("CLIENT GETREDIR"), "-1");
+    let end = wait_until("the end of the connection", || reader.receive().err());
+    assert_eq!(end.kind(), std::io::ErrorKind::UnexpectedEof);
+    // The node closes all connections once, when it has heard nobody for a second.
+    let redirect = wait_until("a refusal", || {
+        let mut again = Client::of(&mut cluster.nodes[2]);
+        again.call(&["HELLO", "3"]).ok()?;
+        let refusal = again.call(&["CLIENT", "TRACKING", "ON", "BCAST"]).ok()?.to_string();
+        let redirect = again.call(&["CLIENT", "GETREDIR"]).ok()?.to_string();
+        refusal.starts_with("-CLUSTERDOWN").then_some(redirect)
+    });
+    assert_eq!(redirect, "-1");
 }
 
 #[test(timed)]

@@ -187,6 +187,7 @@ family!(PeerRequest {
     Tend,
     Forget,
     Steps,
+    TimedSteps,
     Wait,
     Scan,
     ScanPrefix,
@@ -320,6 +321,7 @@ fn saying(first: u32) -> Heartbeat {
         lacks_memory: false,
         vitals: vitals(first),
         is_behind: false,
+        is_apart: false,
     }
 }
 

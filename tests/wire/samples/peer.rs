@@ -175,6 +175,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::Tend { shard: place().shard(), stale: vec![key()] }),
         ("", PeerRequest::Forget { shard: place().shard(), floor: Ballot(125), dead: vec![key()] }),
         ("", PeerRequest::Steps(steps::requests())),
+        ("", PeerRequest::TimedSteps { time_left: time_left(), steps: steps::requests()[..1].to_vec() }),
         ("", PeerRequest::ConfirmArrival(vec![place()])),
         ("", PeerRequest::OfferCopies { roots: vec![(place(), 7)], enforced: Fence(8) }),
         ("", PeerRequest::Scan { epoch: Epoch(94), scan: scan(), with_dead: true }),

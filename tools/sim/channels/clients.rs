@@ -100,10 +100,12 @@ impl Clients {
                     (number, told) => return Err(format!("the PUBLISH of {number:?} was answered {told:?}")),
                 }
             }
-            // A node that is cut off closes a publisher after refusing it, and drops its further commands.
+            // A node closes a publisher at a lapse or after refusing it, and drops its further commands.
             if world.node_of(conn).is_some() && !world.is_connected(conn) {
                 let is_refused = self.refused.iter().any(|&number| self.messages[number].publisher == conn);
-                insist(is_refused, || format!("{conn:?} was closed without a refusal"))?;
+                insist(is_refused || world.has_lapsed(conn), || {
+                    format!("{conn:?} was closed without a refusal")
+                })?;
                 self.refused.extend(unanswered.drain(..));
             }
         }

@@ -11,6 +11,7 @@
 //! - KEYS lists every key that was set, and none that was deleted or flushed. A flush never drops a key that was set
 //!   after the flush's reply, even if that reply was an error.
 //! - EXEC fails if a watched key was set, even if the key has been deleted again.
+//! - A command that its client has left in the network during an outage counts as failed, and so must have no effect.
 //! - Every reply has the type that is expected for its command.
 
 use super::RedisReport;

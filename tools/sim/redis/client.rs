@@ -1,12 +1,16 @@
 //! A Redis client: it sends one pipeline at a time in RESP, and pairs the replies with its commands.
 //!
 //! It keeps a connection to each node, and opens one more for each WATCH. Some pipelines meet a [`Mishap`].
+//!
+//! If its node has an outage, the client times out and closes the connection. Its commands stay in the network, and
+//! must never run. After any lost connection it asks a sentinel, and goes on at the master.
 
+use super::sentinels;
 use super::streams::StreamOp;
 use super::workload::{Form, Op};
 use crate::process::ProcId;
 use crate::resp::{self, Told};
-use crate::world::{Outside, World};
+use crate::world::{Outage, Outside, World};
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::types::ConnId;
 use gtstore_values::reply::Reply;
@@ -14,6 +18,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The longest time from the sending of a pipeline to the end of its mishap, in microseconds.
 const MISHAP_US_MAX: u64 = 20_000;
+/// How long a client waits for a node that is out, in microseconds. The node has noticed its outage by then, even with
+/// the longest round trip that it allows for.
+const TIMEOUT_US: u64 = 1_600_000;
 
 #[derive(Default)]
 pub(super) struct Client {
@@ -25,6 +32,18 @@ pub(super) struct Client {
     conns: BTreeMap<ProcId, Connection>,
     /// The connection of the last WATCH, until its EXEC is sent.
     watching: Option<Connection>,
+    route: Route,
+}
+
+/// How the client chooses the node for its next pipeline.
+#[derive(Clone, Copy, Default)]
+enum Route {
+    #[default]
+    Any,
+    /// It has lost a connection, and has yet to ask a sentinel.
+    Lost,
+    /// It awaits a sentinel's answer on this connection.
+    Asking(ConnId),
 }
 
 #[derive(Clone, Copy)]
@@ -41,6 +60,8 @@ pub(super) struct Pipeline {
     bytes: String,
     /// How many of the bytes have been sent.
     sent_bytes: usize,
+    /// Whether the bytes were sent during an outage of the node.
+    is_in_network: bool,
     /// The replies that are still to come, in order.
     awaited: VecDeque<Awaited>,
     mishap: Option<Mishap>,
@@ -82,9 +103,12 @@ pub(super) struct Ended {
 }
 
 impl Client {
-    /// Sends the next planned pipeline through `node`. An EXEC goes to the node of its WATCH instead. `number` is the
-    /// client's own.
+    /// Sends the next planned pipeline through `node`, unless the client must first find the master. An EXEC goes to
+    /// the node of its WATCH instead. `number` is the client's own.
     pub(super) fn send(&mut self, number: usize, node: ProcId, world: &mut World, rng: &mut Rng) {
+        let Some(node) = self.choose(node, world).filter(|&node| self.may_send_to(node, world)) else {
+            return;
+        };
         let Some(ops) = self.planned.pop_front() else { return };
         let Some(first) = ops.first() else { return };
         let database = if first.is_in_own_database() { 1 + number } else { 0 };
@@ -134,11 +158,43 @@ impl Client {
             sent_us,
             bytes,
             sent_bytes,
+            is_in_network: world.outage_of(node).is_some(),
             awaited,
             mishap,
             resume_us,
             has_failed: false,
         });
+    }
+
+    /// Makes the client ask a sentinel before its next pipeline, because it has lost a connection.
+    pub(super) fn look_for_master(&mut self) {
+        self.route = Route::Lost;
+    }
+
+    /// The node for the next pipeline, which is `any` unless a sentinel names another; `None` while one is asked.
+    fn choose(&mut self, any: ProcId, world: &mut World) -> Option<ProcId> {
+        match self.route {
+            Route::Any => return Some(any),
+            Route::Lost if world.outage_of(any).is_some() => {}
+            Route::Lost => self.route = Route::Asking(sentinels::ask(any, world)),
+            Route::Asking(conn) => {
+                let is_out = world.node_of(conn).is_some_and(|node| world.outage_of(node).is_some());
+                let reply = world.take_replies(conn).pop();
+                if reply.is_some() || is_out || !world.is_connected(conn) {
+                    world.disconnect(conn);
+                    self.route = if reply.is_some() { Route::Any } else { Route::Lost };
+                }
+                return reply.map(|reply| sentinels::named(&reply, world).unwrap_or(any));
+            }
+        }
+        None
+    }
+
+    /// Whether the next pipeline can be sent to a node. One that is out accepts no new connection.
+    fn may_send_to(&self, node: ProcId, world: &World) -> bool {
+        let watches = matches!(self.planned.front().and_then(|ops| ops.first()), Some(Op::Watch(_)));
+        world.outage_of(node).is_none()
+            || (!watches && self.conns.get(&node).is_some_and(|conn| world.is_connected(conn.id)))
     }
 
     /// The connection for a pipeline that begins with `first`, and the database that it has selected so far. From now
@@ -176,6 +232,9 @@ impl Pipeline {
     /// # Errors
     /// A reply that fits no command, or a connection that the node has closed.
     pub(super) fn go_on(&mut self, world: &mut World) -> Result<Vec<Ended>, String> {
+        if let Some(outage) = world.outage_of(self.node) {
+            return Ok(self.wait_for(outage, world));
+        }
         let mut ended = Vec::new();
         for reply in world.take_replies(self.conn) {
             match self.awaited.pop_front() {
@@ -192,9 +251,10 @@ impl Pipeline {
             }
         }
         self.has_failed |= ended.iter().any(|ended| matches!(ended.told, Told::Failed | Told::Unknown));
-        // The node may close the connection after a failed command. It may also do so after a consumer's read of
-        // several streams, which may have consumed more entries than its reply holds.
+        // The node may close the connection after a failed command or a lapse. It may also do so after a consumer's
+        // read of several streams, which may have consumed more entries than its reply holds.
         let may_close = self.has_failed
+            || world.has_lapsed(self.conn)
             || matches!(
                 ended.last(),
                 Some(Ended { op: Op::Stream(StreamOp::Consume { stream: None, .. }), .. })
@@ -212,15 +272,36 @@ impl Pipeline {
             Some(Mishap::Split) | None => {}
         }
         if !world.is_connected(self.conn) {
-            for awaited in self.awaited.drain(..) {
-                if let Awaited::Outcome { op, end, .. } = awaited {
-                    // A command or MULTI that has not arrived whole must not run.
-                    let told = if end <= self.sent_bytes { Told::Unknown } else { Told::Failed };
-                    ended.push(Ended { op, told, is_lost: true });
-                }
-            }
+            ended.extend(self.lose(self.sent_bytes));
         }
         Ok(ended)
+    }
+
+    /// Hears nothing of a node that is out, and gives the pipeline up when the timeout is over. Returns the operations
+    /// that have ended. A node does not count its silence during a long step, so the client then waits on.
+    fn wait_for(&mut self, outage: Outage, world: &mut World) -> Vec<Ended> {
+        let process = &world.procs[self.node.0];
+        let step_end = world.node(self.node).and_then(|it| it.last_long_step(process.now(world.now_us).mono));
+        let quiet_us = self.sent_us.max(outage.since_us).max(step_end.map_or(0, |end| process.at_us(end)));
+        if world.now_us < quiet_us + TIMEOUT_US {
+            return Vec::new();
+        }
+        world.disconnect(self.conn);
+        self.lose(if self.is_in_network { 0 } else { self.sent_bytes })
+    }
+
+    /// Ends all operations without a reply. A command or MULTI that is not whole within the first `arrived` bytes must
+    /// not run.
+    fn lose(&mut self, arrived: usize) -> Vec<Ended> {
+        let lost = self.awaited.drain(..).filter_map(|awaited| match awaited {
+            Awaited::Outcome { op, end, .. } => Some(Ended {
+                op,
+                told: if end <= arrived { Told::Unknown } else { Told::Failed },
+                is_lost: true,
+            }),
+            Awaited::Status(_) => None,
+        });
+        lost.collect()
     }
 
     /// Whether every operation has ended.

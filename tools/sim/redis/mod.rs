@@ -6,7 +6,8 @@
 //! The databases sync, and no fault destroys a copy, so every guarantee must hold in every run. `workload` draws the
 //! commands, `scripts` turns some into Lua, `client` sends them, `checks` checks their replies, and `pages` checks what
 //! is stored. `streams` and `bitmaps` have both the commands and the checks for those, and `glances` for the order of
-//! reads. `flushes` and `prefixes` are further scenarios with the same clients and checks.
+//! reads. `sentinels` has the outages at which clients give up, and checks the master that they are sent to. `flushes`
+//! and `prefixes` are further scenarios with the same clients and checks.
 
 mod bitmaps;
 mod checks;
@@ -16,6 +17,7 @@ mod glances;
 mod pages;
 mod prefixes;
 mod scripts;
+mod sentinels;
 mod streams;
 mod workload;
 
@@ -89,6 +91,7 @@ fn play(seed: u64, ops: usize, planted: Planted, keeps_journal: bool) -> (RedisR
     let mut run = Run::new(seed, planted);
     run.world.journal = keeps_journal.then(Vec::new);
     run.world.port_options.replaced_keys_min = REPLACED_KEYS_MIN.filter(|_| seed % 4 == 3);
+    run.world.port_options.is_advertised = true;
     if is_placing(seed) {
         run.world.port_options.placement = Placement::Together;
     }
@@ -101,6 +104,9 @@ fn play(seed: u64, ops: usize, planted: Planted, keeps_journal: bool) -> (RedisR
     while run.left > 0 || run.is_busy() {
         run.step(true);
     }
+    while run.world.has_outage() {
+        run.step(false);
+    }
     run.heal(nodes);
     run.race_with_slow_messages();
     run.workload.last_looks(CLIENTS).into_iter().for_each(|(client, op)| run.demand(client, op));
@@ -111,6 +117,7 @@ fn play(seed: u64, ops: usize, planted: Planted, keeps_journal: bool) -> (RedisR
     run.idle(SETTLE_US / 4);
     run.demand(0, Op::Churn(vec!["SET last v".to_owned()]));
     run.await_pages();
+    run.check_sentinels();
     let mut report = run.checks.finish();
     report.broken.append(&mut run.world.fatal);
     (report, run.world.journal.unwrap_or_default())
@@ -221,7 +228,12 @@ impl Run {
 
     fn step(&mut self, is_stormy: bool) {
         match self.world.step() {
-            Some(Outside::Fault) if is_stormy => self.weather.strike(&mut self.world),
+            Some(Outside::Fault) if is_stormy => {
+                self.weather.strike(&mut self.world);
+                if self.world.port_options.is_advertised && self.rng.once_in(4) {
+                    self.strike_outage();
+                }
+            }
             Some(Outside::PowerLoss(proc)) if is_stormy => self.weather.interrupt(&mut self.world, proc),
             Some(Outside::Stall(proc, us)) if is_stormy => {
                 self.world.pause(proc, us);
@@ -275,12 +287,16 @@ impl Run {
                 return self.checks.blame(format!("client {at} during {span:?}: {text}"));
             }
         };
+        let has_lost_node = ended.iter().any(|ended| ended.is_lost) && self.world.port_options.is_advertised;
         for Ended { op, told, is_lost } in ended {
             self.world.note(|| format!("client {at} is told of {op:?}: {told:?}"));
             if is_lost && now_us > pipeline.sent_us + NO_ERROR_BEFORE_US {
                 self.checks.may_have_gaps.insert((at, span));
             }
             self.checks.note(at, op, span, told);
+        }
+        if has_lost_node {
+            client.look_for_master();
         }
         if client.sent.take_if(|pipeline| pipeline.is_done()).is_some() && client.planned.is_empty() {
             let pause_us = self.rng.below(200_000);

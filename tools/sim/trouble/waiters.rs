@@ -237,9 +237,13 @@ impl Run {
         self.await_replies(&[next], 3 * WAITER_TURN_MS)?;
         insist(taken(&self.heard(next)) == [0], || "a stalled node holds up a waiter of another".to_owned())?;
         self.idle(3 * REDIS_POLL_MS)?;
+        let is_let_go = !self.stage.world.is_connected(stalled) && self.heard(stalled).is_empty();
+        insist(is_let_go, || "a node keeps a waiter from before its stall".to_owned())?;
+        let again = self.send_at(first, &format!("BLPOP {key} 0"));
+        self.idle(GAP_MS)?;
         self.send_at(second, &format!("RPUSH {key} e1"));
-        self.await_replies(&[stalled], SERVED_MS)?;
-        insist(taken(&self.heard(stalled)) == [1], || "a node is not woken after its stall".to_owned())
+        self.await_replies(&[again], SERVED_MS)?;
+        insist(taken(&self.heard(again)) == [1], || "a node is not woken after its stall".to_owned())
     }
 
     fn storm(&mut self) -> Result<(), String> {

@@ -12,6 +12,7 @@ mod disks;
 mod group;
 mod losses;
 mod network;
+mod outages;
 mod outputs;
 mod ports;
 mod rot;
@@ -19,6 +20,7 @@ mod seen;
 mod sockets;
 mod upgrade;
 
+pub(super) use outages::Outage;
 pub(super) use ports::{Intercepted, PortOptions, Ports};
 pub(super) use rot::Rot;
 pub(super) use seen::{Harm, Seen};
@@ -178,6 +180,7 @@ pub(super) struct World {
     /// nodes.
     pub(super) intercepted: Option<Vec<Intercepted>>,
     sockets: sockets::Sockets,
+    outages: outages::Outages,
     /// Whether the servers show certificates, so that the access list passes between them.
     pub(super) is_secure: bool,
     pub(super) managers: group::Managers,
@@ -346,6 +349,7 @@ impl World {
     pub(super) fn step(&mut self) -> Option<Outside> {
         self.follow_course();
         self.accept_losses();
+        self.follow_outage();
         let Some(((time_us, _), what)) = self.queue.pop_first() else {
             // In a lull every process may be down. Time must still pass, or the lull would never end.
             self.now_us += 1000;

@@ -41,7 +41,7 @@ impl World {
     }
 
     fn is_blocked(&self, from: ProcId, to: ProcId) -> bool {
-        self.blocked.contains(&(from, to))
+        self.blocked.contains(&(from, to)) || self.is_unplugged(from) || self.is_unplugged(to)
     }
 
     pub(crate) fn want_link(&mut self, proc: ProcId, link: LinkKey, addr: &str) {
@@ -292,6 +292,9 @@ impl World {
         let may_arrive = |conn: &&Conn| conn.open || !to_dialer && !conn.is_over;
         let Some(conn) = self.conns.get(&id).filter(may_arrive) else { return };
         let (link, hello, dialer, listener) = (conn.link, conn.hello, conn.dialer, conn.listener);
+        if self.is_unplugged(if to_dialer { dialer } else { listener }) {
+            return self.break_conn(id, 0);
+        }
         let decoded = if to_dialer {
             self.deliver_reply(dialer, ConnId(id), link, kind, request, body)
         } else {
@@ -376,6 +379,10 @@ impl World {
 
 /// Whether a message carries a whole transaction that writes, to be run in a single round.
 fn writes_whole(kind: u8, body: &Bytes) -> bool {
-    let Ok(PeerRequest::Steps(steps)) = PeerRequest::decode(kind, body.clone()) else { return false };
+    let Ok(PeerRequest::Steps(steps) | PeerRequest::TimedSteps { steps, .. }) =
+        PeerRequest::decode(kind, body.clone())
+    else {
+        return false;
+    };
     steps.iter().any(|it| matches!(&it.step, Step::Whole { plan, .. } if plan.ops().any(PartOp::writes)))
 }

@@ -17,6 +17,7 @@ use gtstore_access::PasswordHash;
 use gtstore_access::audit::Entry;
 use gtstore_engine::testing::Rng;
 use gtstore_node::io::Input;
+use gtstore_node::{Lapses, Node};
 use gtstore_ports::auth::{self, Authenticator, Checker};
 use gtstore_ports::gateway::{self, Compat, Gateway, Hosts, Origins};
 use gtstore_ports::redis::session::{self, ConnAction, Order, Sessions};
@@ -45,12 +46,23 @@ pub(crate) struct PortOptions {
     pub(crate) replaced_keys_min: Option<u64>,
     /// The placement of the Redis databases that the nodes create.
     pub(crate) placement: Placement,
+    /// Whether each node has a Redis address of its own, and tells its peers. Sentinels can then name each other.
+    pub(crate) is_advertised: bool,
+}
+
+impl PortOptions {
+    /// The Redis address of the node with this name, if it is advertised.
+    pub(crate) fn redis_addr(self, name: &str) -> Option<String> {
+        self.is_advertised.then(|| format!("{name}:{}", BOUND.port()))
+    }
 }
 
 /// The ports of one incarnation of a node.
 pub(crate) struct Ports {
     service: Service,
     is_used: bool,
+    /// The node's lapses at the end of the ports' last turn.
+    lapses: Option<Lapses>,
     /// The events of clients' connections for the next turn.
     pub(super) events: Vec<NetEvent>,
     /// The requests that the service has passed on, and that the node has not got yet.
@@ -98,7 +110,7 @@ impl World {
         });
         let sessions = session::Options {
             bound: BOUND,
-            addr: BOUND.to_string(),
+            addr: options.redis_addr(&process.name).unwrap_or_else(|| BOUND.to_string()),
             durability: Durability::Sync,
             order: Order::All,
             is_cluster: true,
@@ -119,6 +131,7 @@ impl World {
         process.ports = Some(Box::new(Ports {
             service: Service::new(auth, Some((gateway, BOUND)), Some(port)),
             is_used: false,
+            lapses: None,
             events: Vec::new(),
             questions: VecDeque::new(),
             checks: Vec::new(),
@@ -149,6 +162,11 @@ impl World {
         let ports = self.procs[proc.0].ports.as_deref_mut()?;
         ports.is_used = true;
         Some(ports)
+    }
+
+    /// The lapses that a node's ports have acted on, or that precede their first turn.
+    pub(super) fn lapses_of_ports(&self, proc: ProcId) -> Option<Lapses> {
+        self.procs[proc.0].ports.as_ref()?.lapses.or_else(|| self.node(proc).map(Node::lapses))
     }
 
     fn used_ports(&mut self, proc: ProcId) -> Option<&mut Ports> {
@@ -242,7 +260,9 @@ impl World {
             return;
         }
         self.call_service(proc, Service::end_turn);
+        let lapses = self.node(proc).map(Node::lapses);
         let Some(ports) = &mut self.procs[proc.0].ports else { return };
+        ports.lapses = lapses;
         let mut closed = Vec::new();
         ports.service.flush(|conn, replies, action| {
             let mut bytes = std::mem::take(replies).into_bytes();
@@ -301,8 +321,8 @@ impl World {
                     ports.questions.push_back(Input::Client { conn, request, message });
                 }
             }
-            // The gateway's own connections to other servers are not simulated.
-            Output::Client(_) => {}
+            // The gateway's own connections to other servers are not simulated, and neither are accept queues.
+            Output::Client(_) | Output::CloseUnheard => {}
             Output::Ask(_)
             | Output::Hash { .. }
             | Output::Reply { .. }

@@ -235,7 +235,7 @@ impl World {
                     self.seen.retried.extend(own);
                 }
             }
-            PeerRequest::Steps(steps) => {
+            PeerRequest::Steps(steps) | PeerRequest::TimedSteps { steps, .. } => {
                 for request in steps {
                     if let Step::Ask { run, aborts: true } = request.step {
                         self.seen.aborted.insert(run.transaction);

@@ -1,10 +1,12 @@
 //! The connections of a scenario's clients to the [ports](super::ports) of nodes.
 //!
-//! These connections have no latency and lose nothing. They end with their node's process, or when a side closes them.
+//! These connections lose nothing, and have no latency except in an [outage](super::outages). They end with their
+//! node's process, or when a side closes them.
 
 use super::World;
 use crate::process::ProcId;
 use crate::resp;
+use gtstore_node::Lapses;
 use gtstore_protocol::certificate::Proof;
 use gtstore_protocol::http::Response;
 use gtstore_protocol::transport::{AuthEvent, NetEvent, RedisEvent};
@@ -45,6 +47,8 @@ pub(super) struct Socket {
     proc: ProcId,
     /// The incarnation of the process that has accepted the connection.
     life: u64,
+    /// The lapses that the node's ports had acted on before the connection was opened.
+    lapses: Option<Lapses>,
     pub(super) is_closed: bool,
     /// The Hello of a native client, until it is accepted.
     pub(super) hello: Option<Hello>,
@@ -89,9 +93,16 @@ pub(crate) fn peer_of(conn: ConnId) -> SocketAddr {
 impl World {
     /// Opens a connection of which the node hears nothing before its first request, as it is for HTTP.
     pub(crate) fn connect(&mut self, proc: ProcId) -> ConnId {
-        let life = self.procs[proc.0].life;
-        let socket =
-            Socket { proc, life, is_closed: false, hello: None, is_backed_up: false, received: Vec::new() };
+        let (life, lapses) = (self.procs[proc.0].life, self.lapses_of_ports(proc));
+        let socket = Socket {
+            proc,
+            life,
+            lapses,
+            is_closed: false,
+            hello: None,
+            is_backed_up: false,
+            received: Vec::new(),
+        };
         self.sockets.0.push(socket);
         ConnId(FIRST_CONN + self.sockets.0.len() as u64 - 1)
     }
@@ -121,6 +132,12 @@ impl World {
     /// Gives an event of an open connection to its node, which handles it in its next turn.
     pub(crate) fn raise(&mut self, conn: ConnId, event: NetEvent) {
         let Some(proc) = self.node_of(conn).filter(|_| self.is_connected(conn)) else { return };
+        if let Some(event) = self.hold_in_network(proc, conn, event) {
+            self.deliver_to_ports(proc, event);
+        }
+    }
+
+    pub(super) fn deliver_to_ports(&mut self, proc: ProcId, event: NetEvent) {
         if let Some(ports) = self.use_ports(proc) {
             ports.events.push(event);
         }
@@ -186,6 +203,12 @@ impl World {
 
     pub(crate) fn is_connected(&self, conn: ConnId) -> bool {
         self.node_of(conn).is_some() && self.sockets.get(conn).is_some_and(|socket| !socket.is_closed)
+    }
+
+    /// Whether the node of a connection has had a lapse since it was opened, and so may close it.
+    pub(crate) fn has_lapsed(&self, conn: ConnId) -> bool {
+        let now = self.node_of(conn).and_then(|proc| self.node(proc)).map(gtstore_node::Node::lapses);
+        self.sockets.get(conn).is_some_and(|socket| now.is_some() && socket.lapses != now)
     }
 
     /// Accepts the Hello of a native client. Other connections have none.

@@ -26,7 +26,7 @@ const STEP_US: (u64, u64) = (100_000, 800_000);
 const LEVEL_10_KINDS: [u8; 10] = [0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xc8, 0xc9, 0xca, 0xf8, 0xf9];
 
 /// The message kinds between servers that were added in level 12.
-const LEVEL_12_KINDS: [u8; 3] = [0xb9, 0xba, 0xbb];
+const LEVEL_12_KINDS: [u8; 4] = [0xb9, 0xba, 0xbb, 0xcf];
 
 #[derive(Debug)]
 pub(super) struct Upgrade {

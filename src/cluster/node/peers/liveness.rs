@@ -32,6 +32,8 @@ pub struct Liveness {
     has_replied: bool,
     /// The time of the peer's last reply, or the end of its rest if that is later; none while it rests.
     quiet_since: Option<Instant>,
+    /// By how many microseconds stalls of this node have moved `quiet_since` forward.
+    forgiven_us: u64,
     /// When the peer was last probed.
     probed: Instant,
     /// When the peer was first probed since its last reply.
@@ -73,6 +75,7 @@ impl Liveness {
             heard: now,
             has_replied: false,
             quiet_since: Some(now),
+            forgiven_us: 0,
             probed: now,
             unanswered: None,
             excused_until: Instant(0),
@@ -83,7 +86,7 @@ impl Liveness {
     /// Records a reply. Returns whether it ends a silence.
     pub fn hear(&mut self, now: Instant) -> bool {
         (self.heard, self.has_replied, self.unanswered) = (now, true, None);
-        self.quiet_since = Some(now);
+        (self.quiet_since, self.forgiven_us) = (Some(now), 0);
         self.silence.take().is_some()
     }
 
@@ -135,6 +138,7 @@ impl Liveness {
         if self.quiet_since == Some(self.heard) {
             self.heard = Instant(self.heard.0.saturating_add(stalled_us)).min(now);
         }
+        self.forgiven_us += self.quiet_since.map_or(0, |since| now.micros_since(since).min(stalled_us));
         self.quiet_since = self.quiet_since.map(|since| since.after_us(stalled_us).min(now));
         self.unanswered = self.unanswered.map(|probed| probed.after_us(stalled_us).min(now));
         if let Some(silence) = &mut self.silence {
@@ -213,6 +217,11 @@ impl Liveness {
     /// For how many milliseconds the peer has been silent; 0 while it rests.
     pub fn silent_ms(&self, now: Instant) -> u32 {
         u32::try_from(now.micros_since(self.quiet_since.unwrap_or(now)) / 1000).unwrap_or(u32::MAX)
+    }
+
+    /// Since when this node has been out of touch with the peer, whichever of them is the cause; none while it rests.
+    pub fn out_of_touch_since(&self) -> Option<Instant> {
+        Some(Instant(self.quiet_since?.0.saturating_sub(self.forgiven_us)).max(self.excused_until))
     }
 
     /// Milliseconds since the peer's last reply.

@@ -4,7 +4,7 @@
 use super::{Peer, Peers};
 use crate::base::Base;
 use crate::io::Lane;
-use crate::limits::{AWAIT_LOOK_MS, DIAL_ROUND_TRIPS, PEER_SILENT_MS};
+use crate::limits::{AWAIT_LOOK_MS, DIAL_ROUND_TRIPS, LAPSE_MS, PEER_SILENT_MS, UNRESPONSIVE_MS};
 use gtstore_protocol::types::{Health, Instant, NodeId};
 use gtstore_protocol::wire::Vitals;
 use gtstore_protocol::wire::peer::PeerRequest;
@@ -15,6 +15,8 @@ pub struct Report<'a> {
     /// Whether the peer has yet to catch up. That counts only while its link is kept: gossip may take long to bring the
     /// next heartbeat of a distant peer.
     pub is_behind: bool,
+    /// Whether a cut keeps the peer from some of its fellow owners. That too counts only while its link is kept.
+    pub is_apart: bool,
     /// Whether this report may be out of date, because the peer has restarted or been down since the heartbeat that
     /// carried it.
     pub is_stale: bool,
@@ -24,13 +26,18 @@ impl Peer {
     fn is_behind(&self) -> bool {
         self.heartbeat.is_behind && !self.is_presumed()
     }
+
+    fn is_apart(&self) -> bool {
+        self.heartbeat.is_apart && !self.is_presumed()
+    }
 }
 
 impl Peers {
-    /// Keeps probing the distant peers whose last heartbeat says that they are still catching up. When they have caught
-    /// up they tell only their own neighbours, so this node has to ask.
+    /// Keeps probing the distant peers whose last heartbeat says that they are behind or apart. When that ends they
+    /// tell only their own neighbours, so this node has to ask.
     pub fn watch_behind(&mut self, base: &mut Base) {
-        let behind = self.peers.iter().filter(|(_, peer)| peer.is_behind()).map(|(&node, _)| node);
+        let behind =
+            self.peers.iter().filter(|(_, peer)| peer.is_behind() || peer.is_apart()).map(|(&node, _)| node);
         for node in behind.collect::<Vec<_>>() {
             self.watch(node, base.now.mono, base);
         }
@@ -68,6 +75,21 @@ impl Peers {
         self.peers.get(&node).is_some_and(|peer| peer.is_responsive(now))
     }
 
+    /// Whether a peer is well, or has been silent so briefly that it may come back without a [lapse](crate::lapse).
+    pub fn may_be_slow(&self, node: NodeId, now: Instant) -> bool {
+        self.peers.get(&node).is_some_and(|peer| {
+            let unresponsive_at = peer.liveness.unresponsive_at(peer.round_trip_ms());
+            let is_brief = |at: Instant| now < at.after_ms(LAPSE_MS - UNRESPONSIVE_MS);
+            peer.is_reachable() && peer.answers() && unresponsive_at.map_or(peer.is_well(), is_brief)
+        })
+    }
+
+    /// From when on this node counts as out of touch with a peer, unless that replies; none while no reply is expected.
+    pub fn out_of_touch_at(&self, node: NodeId) -> Option<Instant> {
+        let peer = self.peers.get(&node)?;
+        Some(peer.liveness.out_of_touch_since()?.after_ms(LAPSE_MS + peer.round_trip_ms()))
+    }
+
     /// The node that can relay requests to a peer which is cut off from this node.
     pub fn relay_to(&self, node: NodeId) -> Option<NodeId> {
         self.peers.get(&node).and_then(|peer| self.relay_of(peer))
@@ -83,6 +105,7 @@ impl Peers {
         (is_heard || self.relay_of(peer).is_some()).then_some(Report {
             vitals: &peer.heartbeat.vitals,
             is_behind: peer.is_behind(),
+            is_apart: peer.is_apart(),
             is_stale: peer.is_heartbeat_stale,
         })
     }

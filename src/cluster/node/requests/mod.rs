@@ -58,8 +58,8 @@ use read::Read;
 use request::{NotBegun, Request, Step};
 use scan::{Gather, Lister};
 use std::collections::BTreeMap;
-use strong::Strong;
-use transaction::Transactions;
+use strong::{StepRequester, Strong};
+use transaction::{Transactions, writes_whole};
 use write::{Member, Mirrored, Write};
 
 #[derive(Debug, Default)]
@@ -292,14 +292,31 @@ impl Requests {
         self.transactions.on(id, event, &mut self.strong, env);
     }
 
-    /// Begins the steps of a peer's transactions, or passes them on to their leaders.
-    pub fn on_steps(&mut self, conn: ConnId, steps: Vec<StepRequest>, env: &mut Env) {
+    /// Begins the steps of a peer's transactions, or passes them on to their leaders. If the message `is_late`, whole
+    /// transactions are refused. A coordinator that still waits for one sends it again.
+    pub fn on_steps(&mut self, conn: ConnId, steps: Vec<StepRequest>, is_late: bool, env: &mut Env) {
         for step in steps {
-            match step.relays {
-                true => self.transactions.relay(conn, step, &mut self.strong, env),
-                false => self.strong.begin_step(Some(conn), step, env),
+            if is_late && writes_whole(&step.step) {
+                let to = StepRequester { conn: Some(conn), id: step.id };
+                self.strong.stepped.push((to, StepReply::Refused(Rejection::Expired)));
+            } else if step.relays {
+                self.transactions.relay(conn, step, &mut self.strong, env);
+            } else {
+                self.strong.begin_step(Some(conn), step, env);
             }
         }
+    }
+
+    /// Keeps the writes of the Redis and HTTP ports from running, after a [lapse](crate::lapse). A write that has run
+    /// still gets its result, which may hold a popped element.
+    pub fn stop_writes_of_ports(&mut self, env: &mut Env) {
+        for row in self.rows.iter_mut().flatten() {
+            if let Row::Forward(forward) = row {
+                forward.stop_write_of_port();
+            }
+        }
+        self.strong.stop_writes_of_ports();
+        self.transactions.stop_writes_of_ports(&mut self.strong, env);
     }
 
     /// Passes a leader's replies to their transactions.

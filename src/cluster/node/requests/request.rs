@@ -13,6 +13,7 @@ use gtstore_protocol::wire::client::bundle::Fate;
 use gtstore_protocol::wire::client::{ClientReply, DATA_REPLY, DataReply, DataResult, Provenance, Rejection};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::field::Field;
+use gtstore_protocol::wire::local;
 use gtstore_protocol::wire::peer::{FORWARDED, PeerReply};
 use std::ops::Range;
 
@@ -66,6 +67,15 @@ impl From<Rejection> for NotBegun {
 }
 
 impl ReplyTo {
+    /// Whether the request is from this node's Redis or HTTP port. Its deadline is then not that of its real client,
+    /// which may give up at any time.
+    pub(super) fn is_port(self) -> bool {
+        matches!(
+            self,
+            ReplyTo::Client { requester: Requester { conn: local::CONN | local::HTTP_CONN, .. }, .. }
+        )
+    }
+
     /// Sends the answer. It is counted on the node that the client asked, so once in the cluster.
     pub fn send(self, reply: DataReply, env: &mut Env) {
         match self {

@@ -107,6 +107,10 @@ pub struct Cluster {
     pub loses: fn(&Step) -> bool,
     /// The proposals that get lost on their way to a node.
     pub strips: fn(&Motion, u32) -> bool,
+    /// The senders and receivers between which all messages get lost, while their links stay open.
+    pub drops: BTreeSet<(u32, u32)>,
+    /// The senders and receivers between which only requests get lost, as when a firewall blocks one node's dials.
+    pub drops_requests: BTreeSet<(u32, u32)>,
 }
 
 impl Host {
@@ -190,6 +194,8 @@ impl Cluster {
             woken: Vec::new(),
             loses: |_| false,
             strips: |_, _| false,
+            drops: BTreeSet::new(),
+            drops_requests: BTreeSet::new(),
         };
         ids.iter().for_each(|&id| cluster.join(id));
         cluster.publish(&ids);
@@ -383,13 +389,19 @@ impl Cluster {
     }
 
     fn send(&mut self, label @ (_, from, to): Label, input: Input) {
-        if from == to || self.links.contains(&(from, to)) {
+        let is_dropped = self.drops.contains(&(from, to))
+            || (matches!(input, Input::Peer { .. }) && self.drops_requests.contains(&(from, to)));
+        if from == to || (self.links.contains(&(from, to)) && !is_dropped) {
             self.in_flight.push((label, input));
         }
     }
 
     fn carry_out(&mut self, id: u32, mut output: Output) {
-        if let Output::Peer { message: PeerRequest::Steps(steps), .. } = &mut output {
+        if let Output::Peer {
+            message: PeerRequest::Steps(steps) | PeerRequest::TimedSteps { steps, .. },
+            ..
+        } = &mut output
+        {
             steps.retain(|request| !(self.loses)(&request.step));
         }
         if let Output::Peer { to, message: PeerRequest::Propose(proposals), .. } = &mut output {

@@ -210,6 +210,16 @@ impl View {
         self.table().and_then(|table| table.keyspaces.last_key_value()).is_some_and(|(id, _)| id.is_strong())
     }
 
+    /// One shard of each group of each strong keyspace. The shards of a group have the same owners.
+    pub fn strong_groups(&self) -> impl Iterator<Item = Shard> {
+        self.table().into_iter().flat_map(move |table| {
+            table.keyspaces.keys().filter(|keyspace| keyspace.is_strong()).flat_map(move |&keyspace| {
+                let routes = self.routes_of(keyspace);
+                table.sector_ids().filter(move |&it| routes.of(it).group == it).map(move |it| (keyspace, it))
+            })
+        })
+    }
+
     /// Whether a slot of a shard's home is moving, or its number of copies or placement is changing.
     pub fn is_moving(&self, shard: Shard) -> bool {
         self.table().is_some_and(|table| table.redistributes(shard.0) || table.home_sector(shard).is_moving())

@@ -490,7 +490,7 @@ fn many_connections_are_served_and_those_over_the_limit_are_told() {
 
 /// Dials and polls until the handshake ends. Returns whether it succeeded.
 fn is_welcome(server: &mut Side, others: &mut Side, role: Role) -> bool {
-    let addr = server.net.listeners[0].socket.local_addr().unwrap();
+    let addr = server.net.listeners[0].addr;
     let dialed = others.net.dial(&addr.to_string(), Hello::new(role, CLUSTER, Incarnation(1)));
     until(server, others, "there is an answer", |_, others| {
         others.opened().contains(&dialed) || others.closed().iter().any(|(conn, _)| *conn == dialed)
@@ -522,7 +522,7 @@ fn a_slot_used_again_is_another_connection() {
     client.net.close(dialed);
     until(&mut server, &mut client, "it is gone", |server, _| server.closed().len() == 1);
     assert!(client.closed().is_empty(), "its closer is not told");
-    let addr = server.net.listeners[0].socket.local_addr().unwrap();
+    let addr = server.net.listeners[0].addr;
     let again = client.net.dial(&addr.to_string(), client_hello());
     until(&mut server, &mut client, "the second is open", |server, _| server.opened().len() == 2);
     let second = server.opened()[1];

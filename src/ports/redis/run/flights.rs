@@ -54,6 +54,8 @@ pub(super) struct Flights {
     pub(super) failed: Vec<Failed>,
     /// Counts the requests that were sent, so that a late reply to one attempt is not taken for the reply to a retry.
     sends: u32,
+    /// Whether every request fails instead of being sent or repeated: see [`halt`](super::halt).
+    pub(super) is_halted: bool,
 }
 
 #[derive(Debug)]
@@ -106,6 +108,7 @@ impl Flights {
             others: VecDeque::new(),
             failed: Vec::new(),
             sends: 0,
+            is_halted: false,
         }
     }
 
@@ -152,6 +155,16 @@ impl Flights {
         owner
     }
 
+    /// Fails all requests that the node does not have, at the next [`take_request`](Self::take_request).
+    pub(super) fn halt(&mut self) {
+        self.is_halted = true;
+        self.unsent.extend(std::mem::take(&mut self.paused).into_iter().map(|(_, at)| at));
+    }
+
+    pub(super) fn oldest_write(&self) -> Option<Instant> {
+        self.flights.iter().filter(|(_, it)| it.ask.writes()).filter_map(|(_, it)| it.attempts.started).min()
+    }
+
     /// Removes a request that was answered, and returns who awaits the answer.
     pub(super) fn finish(&mut self, id: RequestId) -> Option<Owner> {
         self.take_place(id).map(|at| self.remove(at))
@@ -180,7 +193,8 @@ impl Flights {
         requests.reserve(unsent.len());
         for at in unsent.drain(..) {
             self.flights[at].attempts.started.get_or_insert(local.now.mono);
-            match self.find_keyspace(at, local.table) {
+            match if self.is_halted { Err(Rejection::NoQuorum) } else { self.find_keyspace(at, local.table) }
+            {
                 Ok(keyspace) => requests.extend(self.request(at, keyspace, local)),
                 Err(reason) => self.pause_or_fail(at, reason, false, local),
             }
@@ -325,7 +339,11 @@ impl Flights {
         }
         let others = if let What::Command { others, .. } = &ask.what { &others[..] } else { &[] };
         let creates = others.iter().chain([&ask.database]).any(|it| matches!(it, Database::Numbered(_)));
-        match attempts.next(now, reason, is_known || creates) {
+        let next = match self.is_halted {
+            true => Err(attempts.failure(reason)),
+            false => attempts.next(now, reason, is_known || creates),
+        };
+        match next {
             Ok(until) => drop(self.paused.insert((until, at))),
             Err(reason) => {
                 let owner = self.remove(at);

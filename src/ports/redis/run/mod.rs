@@ -81,6 +81,7 @@
 //! | `failover` | SENTINEL FAILOVER |
 //! | `listing` | SCAN, KEYS, DBSIZE, RANDOMKEY and FLUSHDB |
 //! | `eventual` | commands in eventual keyspaces |
+//! | `halt` | ending all jobs after a lapse of the node |
 //! | `errors` | the replies for refusals |
 //! | `invariants` | checking the runner's state, for the simulator and tests |
 //!
@@ -95,6 +96,7 @@ mod eventual;
 mod failover;
 mod flights;
 mod general;
+mod halt;
 mod invariants;
 mod io;
 mod listed;
@@ -169,8 +171,10 @@ pub struct Runner {
     ready: VecDeque<usize>,
     /// Paused tasks, each after the time at which it goes on.
     paused: BTreeSet<(Instant, usize)>,
+    /// The jobs that were submitted while the runner is halted.
+    waiting: Vec<(JobId, Job)>,
     done: Vec<Done>,
-    /// Jobs that were submitted and whose [`Done`] has not been taken. Only the invariants read it.
+    /// Jobs that were submitted and whose [`Done`] has not been taken. Those in `waiting` do not count.
     open_jobs: usize,
     random: SplitMix,
     scripts: Interpreter,
@@ -219,6 +223,7 @@ impl Runner {
             tasks: Slab::new(),
             ready: VecDeque::new(),
             paused: BTreeSet::new(),
+            waiting: Vec::new(),
             done: Vec::new(),
             open_jobs: 0,
             scripts: Interpreter::default(),
@@ -230,6 +235,9 @@ impl Runner {
 
     /// Queues a job.
     pub fn submit(&mut self, job_id: JobId, job: Job) {
+        if self.flights.is_halted {
+            return self.waiting.push((job_id, job));
+        }
         self.open_jobs += usize::from(!matches!(job, Job::Abandon));
         let task: Result<Box<dyn Task>, Reply> = match job {
             Job::Commands(database, commands) => {
@@ -270,6 +278,9 @@ impl Runner {
             self.ready.push_back(id);
         }
         loop {
+            if self.may_resume() {
+                self.resume();
+            }
             while let Some(Failed { owner, reason }) = self.flights.failed.pop() {
                 match owner {
                     Owner::Batch(batch_id) => self.batches.refuse(batch_id, reason),
@@ -344,7 +355,7 @@ impl Runner {
     /// Whether [`advance`](Self::advance) has work now.
     #[must_use]
     pub fn is_due(&self) -> bool {
-        self.batches.is_due() || !self.ready.is_empty() || self.flights.is_due()
+        self.batches.is_due() || !self.ready.is_empty() || self.flights.is_due() || self.may_resume()
     }
 
     /// When [`advance`](Self::advance) next has work, if no reply or job arrives.
@@ -439,6 +450,9 @@ impl Runner {
                 let end = |id: Option<usize>, reply| self.remove(id?, Outcome::Reply(reply));
                 let next = replies.into_iter().fold(Some(id), end);
                 self.ready.extend(next);
+            }
+            Ok(Next::Pause(_)) if self.flights.is_halted => {
+                self.end(id, Outcome::Reply(errors::refusal(Rejection::Unconfirmed)));
             }
             Ok(Next::Pause(ms)) => drop(self.paused.insert((now.after_ms(ms), id))),
             Ok(Next::Become(task)) => {

@@ -27,7 +27,8 @@ pub(super) fn land_all(cx: &mut Context<'_>) {
             cx.shared.keys_in_flight -= pending.reach.keys();
             land(cx, pending, outcome);
         }
-        if cx.session.parked.take_if(|_| cx.session.stage.drops_requests()).is_none() {
+        if cx.session.parked.take_if(|_| cx.session.stage.drops_requests() || cx.session.is_let_go).is_none()
+        {
             break;
         }
         // Send no further replies. The dropped commands get none, so the client would mistake a later reply for theirs.

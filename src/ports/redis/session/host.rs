@@ -83,8 +83,8 @@ pub trait Host {
     /// The owner that should lead a shard, if any owner is healthy.
     fn leader(&self, shard: Shard) -> Option<NodeId>;
 
-    /// The owner that gets a shard's requests now; `None` if this node cannot have them served, because it is stopping,
-    /// has left, or reaches no majority of the shard's owners.
+    /// The node that serves the clients of a shard best, which is its leader if this node reaches that. `None` if this
+    /// node cannot have them served, because it is stopping, has left, or reaches no majority of the shard's owners.
     fn serving_leader(&self, shard: Shard) -> Option<NodeId>;
 
     /// A number that changes whenever requests to a node may have been lost; `None` if the node is unreachable.

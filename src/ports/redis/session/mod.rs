@@ -57,7 +57,7 @@ pub use host::{Host, Options, Order, SentinelOptions};
 
 use super::resp::{Fault, encode};
 use super::run::{Database, Done, Job, JobId};
-use crate::limits::{REDIS_HELD_BYTES_MAX, REDIS_SPARED_BYTES, REDIS_STALE_WAIT_MS};
+use crate::limits::{REDIS_HELD_BYTES_MAX, REDIS_SPARED_BYTES};
 use bytes::BytesMut;
 use core::net::SocketAddr;
 use gtstore_access::{Caller, Refusal};
@@ -206,14 +206,17 @@ impl Sessions {
         self.update(conn, |session| session.decoder.extend(bytes));
     }
 
-    /// Takes bytes that may have waited through a long stall of this node. Their requests are dropped if the client
-    /// turns out to have hung up. It may have gone on at another node, where they would undo its later writes, or pop
-    /// an element that nobody gets.
-    pub fn receive_stale(&mut self, now: Instant, conn: ConnId, bytes: BytesMut) {
-        self.update(conn, |session| {
-            session.decoder.extend(bytes);
-            session.stale_until = Some(now.after_ms(REDIS_STALE_WAIT_MS));
-        });
+    /// Lets all clients go, because they may have gone on at another node. There, a late command would undo their newer
+    /// writes, or pop an element that nobody gets. A session starts nothing more, and ends when its jobs have. Those
+    /// that can only listen or ask for the master stay.
+    pub fn let_clients_go(&mut self) {
+        for session in self.sessions.values_mut() {
+            let only_listens = session.subscriber.only_listens(session.choices.protocol);
+            if !(session.is_sentinel || (only_listens && !session.has_arrived())) {
+                session.is_let_go = true;
+                self.shared.wake(session);
+            }
+        }
     }
 
     /// A client sends no more. The requests that have arrived are still served.

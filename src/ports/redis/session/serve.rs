@@ -36,15 +36,18 @@ type Held = (Request, Option<Instant>);
 pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
     let written = cx.session.out.len();
     land_all(cx);
+    if cx.session.is_let_go {
+        cx.session.drop_requests();
+        if cx.session.stage == Stage::Open && cx.session.pipeline.is_empty() {
+            cx.session.stage = Stage::Ended;
+        }
+    }
     if let Some(ended) = blocked::resume(cx) {
         answer_all(cx, 0, std::iter::once(ended));
     }
     tracking::deliver(cx, cx.session.out.len() > written);
     redirect::renew(cx);
-    if let Some(until) = await_hangup(cx) {
-        return Some(until);
-    }
-    while cx.session.stage == Stage::Open {
+    while cx.session.stage == Stage::Open && !cx.session.is_let_go {
         if cx.session.blocked.is_some() {
             return blocked::due(cx);
         }
@@ -73,18 +76,6 @@ pub(super) fn refuse(cx: &mut Context<'_>, fault: Fault) {
     cx.session.drop_requests();
     cx.session.next = Some(Request::Fault(fault));
     cx.shared.wake(cx.session);
-}
-
-/// Until when the requests that may have waited through a stall are held. They are dropped if the client has hung up.
-#[inline]
-fn await_hangup(cx: &mut Context<'_>) -> Option<Instant> {
-    let until = cx.session.stale_until.take()?;
-    if cx.session.has_hung_up {
-        cx.session.drop_requests();
-    } else if cx.now.mono < until {
-        cx.session.stale_until = Some(until);
-    }
-    cx.session.stale_until
 }
 
 fn start(cx: &mut Context<'_>, request: Request) -> Result<(), Held> {

@@ -128,9 +128,8 @@ pub(super) struct Session {
     pub(super) decoder: Decoder,
     /// When the session began to wait for the rest of an incomplete request.
     pub(super) arriving_since: Option<Instant>,
-    /// The requests that have arrived may have waited through a stall. Until this time, they are dropped if the client
-    /// hangs up.
-    pub(super) stale_until: Option<Instant>,
+    /// The session is from before a lapse of its node. It starts nothing more, and ends when its jobs have.
+    pub(super) is_let_go: bool,
     /// Since when the session's commands have failed while the node names no master.
     pub(super) refused_since: Option<Instant>,
     /// The numbered database of the last job, for the audit. It is set only if the session has a caller.
@@ -327,7 +326,7 @@ impl Session {
             missing_script: None,
             decoder: Decoder::default(),
             arriving_since: None,
-            stale_until: None,
+            is_let_go: false,
             refused_since: None,
             used_database: None,
             next: None,

@@ -2,6 +2,8 @@
 //! which tests with processes cannot keep on a busy machine.
 
 mod batches;
+mod cuts;
+mod lapses;
 mod sentinel;
 mod sentinel_clients;
 mod stage;

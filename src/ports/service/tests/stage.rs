@@ -140,6 +140,11 @@ impl Stage {
         Vec::from_iter(text.lines().filter(|line| !line.starts_with('$') || *line == "$-1")).join(" ")
     }
 
+    /// Whether the node has closed a Redis connection.
+    pub(super) fn is_closed(&self, client: Client) -> bool {
+        self.ended.contains(&client.conn)
+    }
+
     /// Sends an HTTP request on a new connection.
     pub(super) fn send_http(&mut self, node: u32, method_and_target: &str, body: &str) -> Client {
         let client = self.client(node);

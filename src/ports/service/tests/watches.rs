@@ -97,8 +97,12 @@ impl Manager {
         for _ in 0..ms / STEP_MS {
             self.stage.pass(STEP_MS);
             for output in std::mem::take(&mut self.stage.sent) {
-                let Output::Watched { name: (_, id), message } = output else { panic!("{output:?}") };
-                self.tell(Input::Reply(id, message));
+                match output {
+                    Output::Watched { name: (_, id), message } => self.tell(Input::Reply(id, message)),
+                    // The last node has a lapse, which leaves the connections of watches alone.
+                    Output::CloseUnheard => {}
+                    other => panic!("{other:?}"),
+                }
             }
             self.call(Service::tick);
         }

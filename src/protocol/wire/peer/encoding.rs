@@ -58,6 +58,7 @@ messages! {
         0xf9 => OfferCopies { roots: List<KEYSPACES_MAX>, enforced },
         0x58 => AskTime(asked),
         0x59 => Steps(steps: List<BATCH_REQUESTS_MAX>),
+        0xcf => TimedSteps { time_left, steps: List<BATCH_REQUESTS_MAX> },
         0x5a => Reap { fence, places: Candidates },
         0x5b => RoundFinished(round),
         0x5c => AskRedisAddr,
@@ -141,6 +142,8 @@ structs! {
 const BEHIND_BIT: u32 = 1 << 31;
 /// The heartbeat's flag `lacks_memory` is sent as this bit of its `forgetful` count.
 const MEMORY_BIT: u32 = 1 << 30;
+/// The heartbeat's flag `is_apart` is sent as this bit of its `forgetful` count.
+const APART_BIT: u32 = 1 << 29;
 
 /// A heartbeat as it is sent.
 struct PackedHeartbeat {
@@ -172,10 +175,12 @@ impl Field for Heartbeat {
             outdated_since,
             mut vitals,
             is_behind,
+            is_apart,
             lacks_memory,
         } = *self;
         let flag = |set: bool, bit: u32| if set { bit } else { 0 };
-        vitals.forgetful = vitals.forgetful.min(MEMORY_BIT - 1)
+        vitals.forgetful = vitals.forgetful.min(APART_BIT - 1)
+            | flag(is_apart, APART_BIT)
             | flag(is_behind, BEHIND_BIT)
             | flag(lacks_memory, MEMORY_BIT);
         let packed =
@@ -188,7 +193,8 @@ impl Field for Heartbeat {
             <PackedHeartbeat as Field>::read(reader, name)?;
         let is_behind = vitals.forgetful & BEHIND_BIT != 0;
         let lacks_memory = vitals.forgetful & MEMORY_BIT != 0;
-        vitals.forgetful &= MEMORY_BIT - 1;
+        let is_apart = vitals.forgetful & APART_BIT != 0;
+        vitals.forgetful &= APART_BIT - 1;
         Ok(Self {
             starts,
             beat,
@@ -199,6 +205,7 @@ impl Field for Heartbeat {
             outdated_since,
             vitals,
             is_behind,
+            is_apart,
             lacks_memory,
         })
     }

@@ -91,6 +91,9 @@ pub struct Heartbeat {
     /// Whether the node has been away and has not caught up yet, so that other owners should lead its strong shards.
     /// It is never set below level 11.
     pub is_behind: bool,
+    /// Whether a cut keeps the node from the majority of some strong shard that it owns, so that other owners should
+    /// lead. It is never set below level 12.
+    pub is_apart: bool,
 }
 
 /// A request from one node to another.
@@ -210,6 +213,13 @@ pub enum PeerRequest {
     },
     /// Run these transaction steps as the leader of their shards. Each is answered when it is decided.
     Steps(Vec<StepRequest>),
+    /// Like `Steps`, if one of them is a whole transaction that writes. No lock protects such a step from replacing
+    /// newer writes, so it is refused if it arrives after `time_left`. It is never sent below level 12.
+    TimedSteps {
+        /// How long the steps may be on their way.
+        time_left: TimeLeft,
+        steps: Vec<StepRequest>,
+    },
     /// Confirm that the receiver, to which these strong shards are moving, has voted to accept each of them as a whole
     /// (a checkpoint). Only then can the move end.
     ConfirmArrival(Vec<Place>),

@@ -210,8 +210,24 @@ impl Forward {
         }
     }
 
+    /// If this is a write of a port, no further owner runs it. The receipt of a strong write is still looked for.
+    pub(super) fn stop_write_of_port(&mut self) {
+        if !self.to.is_port() || !matches!(self.request, DataRequest::Put { .. }) || is_read(&self.request) {
+            return;
+        }
+        if self.checked.is_strong() {
+            self.checked.only_recalls = true;
+        } else {
+            self.sends = SENDS_MAX;
+        }
+    }
+
     fn ask_next(&mut self, env: &mut Env) -> Step {
         self.phase = Phase::Pausing { until: env.now().after_ms(PAUSE_MS) };
+        // After a stall, a refusal or a lost link may be handled before the timer that has come due meanwhile.
+        if env.now() >= self.checked.deadline && self.sends > 0 {
+            return self.fail(env);
+        }
         // A strong write that may have been applied is repeated until the deadline. Its receipt reveals the outcome.
         if self.sends >= SENDS_MAX && !(self.checked.is_strong() && self.was_attempted()) {
             return self.listen(env);
@@ -242,7 +258,11 @@ impl Forward {
             true => env.base.view.leaders(self.checked.place.shard()).collect(),
             false => self.checked.holders(env).collect(),
         };
-        let open = holders.iter().copied().filter(|&node| !self.tried.contains(&node) && env.reaches(node));
+        let is_relayed = |node| {
+            self.checked.needs_leader() && is_within_reach(&node) && env.peers.relay_to(node).is_some()
+        };
+        let untried = holders.iter().copied().filter(|node| !self.tried.contains(node));
+        let open = untried.filter(|&node| env.reaches(node) || is_relayed(node));
         // All forwarders must pick the same stand-in for a leader. So they take the first owner that answers probes,
         // however slow it is.
         let is_prompt =

@@ -63,6 +63,7 @@ pub(super) use redis::orphans::Suspects;
 
 use super::check::Checked;
 use super::request::{NotBegun, ReplyTo};
+use super::transaction::writes_whole;
 use crate::env::Env;
 use crate::io::Lane;
 use crate::limits::QUEUE_LOOK_MS;
@@ -270,6 +271,23 @@ impl Strong {
     pub fn on_peer_lost(&mut self, env: &Env) {
         self.leader.leads.on_peer_lost(env);
         self.sweep.end_rests();
+    }
+
+    /// Lets the ports' writes only look for their receipts from now on. Refuses the whole transactions that this node
+    /// coordinates, so that their tasks decide whether to send them again.
+    pub(super) fn stop_writes_of_ports(&mut self) {
+        for id in self.jobs.iter().map(|job| job.id).collect::<Vec<_>>() {
+            match self.jobs.get_mut(id).map(|job| &mut job.work) {
+                Some(Work::Call(call)) if call.to.is_port() && !call.is_read() => {
+                    call.checked.only_recalls = true
+                }
+                Some(Work::Step(call)) if call.to.conn.is_none() && writes_whole(&call.step) => {
+                    self.stepped.push(call.refusal(Rejection::Expired));
+                    self.jobs.remove(id);
+                }
+                Some(_) | None => {}
+            }
+        }
     }
 
     /// Frees what is kept for the shards of deleted keyspaces.

@@ -32,16 +32,18 @@ use super::strong::{StepRequester, Strong};
 use crate::base::{NO_ROW, Requester};
 use crate::env::Env;
 use crate::io::Lane;
-use crate::limits::{BATCH_BYTES_MAX, STEP_REPLY_BYTES_MAX};
+use crate::limits::{BATCH_BYTES_MAX, LAPSE_MS, STEP_REPLY_BYTES_MAX};
 use crate::pending::{Event, Owner, RowId, Wait};
 use bytes::Bytes;
 use finish::{Inquire, Recover, Resolve};
 use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, Instant, NodeId, Stamp};
 use gtstore_protocol::wire::client::{Rejection, TransactionCall, WriteRef};
-use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, StepId, StepReply, StepRequest};
+use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, StepId, StepReply, StepRequest, TimeLeft};
 use listing::Listing;
 use phase::Phase;
+pub(super) use phase::writes_whole;
 use relay::Relay;
 use run::Runner;
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,11 +192,24 @@ impl Transactions {
             if node == env.me() {
                 steps.into_iter().for_each(|step| strong.begin_step(None, step, env));
             } else {
-                let send = |batch| env.base.notify(node, Lane::Foreground, PeerRequest::Steps(batch));
+                let send = |batch| env.base.notify(node, Lane::Foreground, message_of(batch, env));
                 in_batches(steps, StepRequest::bytes, send);
             }
         }
         true
+    }
+
+    /// Gives up the transactions of the ports that have not begun to store their verdicts. The others hold their locks,
+    /// and so can replace no newer write.
+    pub(super) fn stop_writes_of_ports(&mut self, strong: &mut Strong, env: &mut Env) {
+        let mut stopped = Vec::new();
+        for Running { task, phase } in self.rows.iter_mut().flatten() {
+            if task.is_undecided_write_of_port() {
+                phase.fail(Rejection::NoQuorum);
+                stopped.push(phase.row);
+            }
+        }
+        stopped.into_iter().for_each(|row| self.go_on(row, strong, env));
     }
 
     /// The number of clients' requests in flight.
@@ -253,6 +268,14 @@ impl Transactions {
     fn slot<'a, T>(rows: &'a mut [T], row: RowId, env: &Env) -> Option<&'a mut T> {
         rows.get_mut(row.index()).filter(|_| env.base.pending.owner(row) == Some(Owner::Transactions))
     }
+}
+
+/// The message that carries these steps.
+fn message_of(steps: Vec<StepRequest>, env: &Env) -> PeerRequest {
+    if env.base.view.level() < Level::TWELVE || !steps.iter().any(|it| writes_whole(&it.step)) {
+        return PeerRequest::Steps(steps);
+    }
+    PeerRequest::TimedSteps { time_left: TimeLeft { ttl_ms: LAPSE_MS as u32, sent_us: env.now().0 }, steps }
 }
 
 /// Passes items on in lists that each fit a message.

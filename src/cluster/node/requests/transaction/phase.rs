@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 
 #[derive(Debug)]
 pub(super) struct Phase {
-    row: RowId,
+    pub(super) row: RowId,
     steps: Vec<PendingStep>,
     unanswered: usize,
     started: Instant,
@@ -248,7 +248,7 @@ impl Phase {
         }
     }
 
-    fn fail(&mut self, reason: Rejection) {
+    pub(super) fn fail(&mut self, reason: Rejection) {
         (self.refusal, self.has_failed) = (Some(reason), true);
     }
 }
@@ -280,7 +280,8 @@ fn is_timed(step: &Step) -> bool {
         || writes_whole(step)
 }
 
-fn writes_whole(step: &Step) -> bool {
+/// Whether a step is a complete transaction that writes without locks.
+pub(in crate::requests) fn writes_whole(step: &Step) -> bool {
     matches!(step, Step::Whole { plan, .. } if plan.ops().any(PartOp::writes))
 }
 

@@ -119,6 +119,10 @@ impl Task for Runner {
     fn owed_bytes(&self) -> Option<usize> {
         Some(self.client.bytes)
     }
+
+    fn is_undecided_write_of_port(&self) -> bool {
+        self.client.to.is_port() && self.kind == Kind::Writes && !matches!(self.stage, Stage::Deciding { .. })
+    }
 }
 
 impl Runner {

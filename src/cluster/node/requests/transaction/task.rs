@@ -28,6 +28,11 @@ pub(super) trait Task: std::fmt::Debug {
     fn owed_bytes(&self) -> Option<usize> {
         None
     }
+
+    /// Whether the task runs a write of the Redis or HTTP port, and has not sent its verdict yet.
+    fn is_undecided_write_of_port(&self) -> bool {
+        false
+    }
 }
 
 /// How a task goes on.
@@ -59,7 +64,7 @@ pub(super) struct Steps {
 /// The client of a task.
 #[derive(Debug)]
 pub(super) struct Client {
-    to: ReplyTo,
+    pub(super) to: ReplyTo,
     pub(super) deadline: Instant,
     pub(super) timeout_ms: u64,
     /// Whether the request may have changed something, in this attempt or in another.

@@ -34,7 +34,9 @@ fn tick(stage: &mut Stage) -> Option<Sent> {
     stage.sync();
     (2..=4).find_map(|owner| {
         stage.asked(owner).into_iter().find_map(|(request, message)| match message {
-            PeerRequest::Steps(steps) => Some((owner, request, steps[0].id)),
+            PeerRequest::Steps(steps) | PeerRequest::TimedSteps { steps, .. } => {
+                Some((owner, request, steps[0].id))
+            }
             _ => None,
         })
     })

@@ -3,7 +3,7 @@
 
 use super::master::shard;
 use crate::limits::SENTINEL_REFUSED_MS;
-use crate::redis::session::state::{Context, Request};
+use crate::redis::session::state::{Context, ReplyMode, Request};
 
 /// Whether this node is *stranded*: its cluster is serving, but this node cannot get requests served by the leader
 /// behind one of the master names, as when it is cut off or stopping. Sentinel clients should then use another node.
@@ -16,6 +16,11 @@ pub(in crate::redis::session) fn is_stranded(cx: &Context<'_>) -> bool {
 /// refused the session for long enough, it starts no further request, and ends after the replies to its jobs in flight.
 #[cold]
 pub(in crate::redis::session) fn note_refusal(cx: &mut Context<'_>) {
+    if cx.session.is_let_go {
+        // The close tells the client all that the error would. Workers reconnect after a close, but exit at an error.
+        cx.session.choices.replies = ReplyMode::Off;
+        return;
+    }
     if cx.session.is_visit || matches!(cx.session.next, Some(Request::End)) {
         return;
     }

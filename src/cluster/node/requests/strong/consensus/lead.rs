@@ -107,13 +107,12 @@ pub enum Standing {
 /// Whether this node could win an election. A node at an address that the manager has not admitted may be a clone, so
 /// it does not lead.
 fn can_lead(shard: Shard, env: &Env) -> bool {
-    let majority = env.base.view.majority(shard);
     env.base.view.route_of(shard).is_holder
         && !env.base.has_moved()
         && !env.replica.withholds(shard)
         && env.replica.room() != Room::Full
         && !is_disk_behind(shard, env)
-        && majority.decides(majority.select(|node| env.reaches(node)), 0)
+        && env.reaches_majority(shard)
 }
 
 /// Whether a majority of a shard's owners answers this node's probes.
