@@ -58,6 +58,7 @@ sweeps! {
     a_flush_drops_no_write_that_follows_its_reply: Flushes, 0..10;
     a_listing_by_prefix_has_exactly_the_keys_with_it: Prefixes, 0..5;
     blocked_clients_are_served_soon_and_in_order: Waiters, 0..6;
+    each_acknowledged_job_is_delivered_or_still_queued: Queues, 0..6;
     no_cache_of_a_redis_client_stays_stale: Caches, 0..6;
     a_subscriber_gets_all_messages_in_order_or_is_closed: Channels, 0..4;
     requests_succeed_through_every_trouble_or_soon_after: Troubles, 0..4 * TROUBLE_COUNT;
@@ -219,7 +220,7 @@ catches! {
     bugs_of_eventual_keyspaces_are_caught: Eventual;
     bugs_of_strong_keyspaces_are_caught: Strong, Transactions;
     bugs_of_placements_are_caught: Placements;
-    bugs_of_the_redis_port_are_caught: Redis, Flushes, Prefixes, Waiters, Caches, Channels;
+    bugs_of_the_redis_port_are_caught: Redis, Flushes, Prefixes, Waiters, Queues, Caches, Channels;
     bugs_under_troubles_are_caught: Troubles, Large, Overload;
     bugs_of_backups_and_erasures_are_caught: Backups, Erasures;
     bugs_of_watches_and_mirrors_are_caught: Watches, Mirrors;

@@ -101,6 +101,12 @@ impl Engine {
         self.index.outline(shard, key)
     }
 
+    /// The loans that have a value, in the order of their names, from the one behind `after` on. Those of a shard that
+    /// has just been dropped may be among them.
+    pub fn loans(&self, after: Option<&crate::LoanName>) -> impl Iterator<Item = &crate::LoanName> + use<'_> {
+        self.index.loans(after)
+    }
+
     /// Reads a key's context and the siblings that `wanted` selects, with their values. `loaded` holds the values
     /// that an earlier attempt requested from disk.
     pub fn read(

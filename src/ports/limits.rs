@@ -207,6 +207,45 @@ pub(crate) const REDIS_SHARED_STEPS: usize = 4_000_000;
 pub(crate) const REDIS_FETCHES_MAX: usize = 64;
 /// Most bytes of values that a command combines. Decoded, a collection may take twelve times its bytes.
 pub(crate) const REDIS_COMBINED_BYTES_MAX: usize = 2 * LARGE_VALUE_BYTES_MAX;
+/// How long a loan is kept after its reply has reached the client's machine, in milliseconds, unless the client sends
+/// something new or closes. A worker may note its job over another connection first, which would fail with the node.
+/// It is longer than the silence by which the failure of another node is noticed.
+pub(crate) const LOAN_KEPT_MS: u64 = 1250;
+/// For how long after the failure of another node a worker may still use a connection to it, in milliseconds.
+pub(crate) const LOAN_EXPOSED_MS: u64 = 3000;
+/// How long a loan from that time is kept, in milliseconds. A worker's timeout on that connection ends sooner.
+pub(crate) const LOAN_EXPOSED_KEPT_MS: u64 = 10_000;
+/// How often a loan is renewed while its reply is on its way, in milliseconds.
+pub(crate) const LOAN_RENEWED_MS: u64 = 2000;
+/// How long a client's kernel may delay an acknowledgement, in milliseconds. A reply that is unacknowledged for longer
+/// counts as undelivered if its connection is reset.
+pub(crate) const LOAN_ACK_DELAY_MS: u64 = 250;
+/// The least and the most time between two questions to the kernel about a reply that is on its way, in milliseconds.
+pub(crate) const LOAN_CHECK_MS: (u64, u64) = (1, 100);
+/// Bytes of replies for which a client's next request is proof enough that they have arrived. Beyond that the kernel is
+/// asked, because a client may write a whole pipeline before it reads.
+pub(crate) const LOAN_TRUSTED_BYTES: u64 = 16 << 10;
+/// How long a release waits for a pop whose batch it can share, and how long a failed settlement pauses, in
+/// milliseconds.
+pub(crate) const LOAN_SETTLE_PAUSE_MS: u64 = 100;
+/// How long a settlement that fails is repeated, in milliseconds. After that the loan is left to its owners.
+pub(crate) const LOAN_SETTLE_MS: u64 = 30_000;
+/// How often an owner looks for overdue loans, in milliseconds.
+pub(crate) const LOAN_LOOK_MS: u64 = 1000;
+/// Most loans that an owner begins to watch in one look, and most that it inspects at a time.
+pub(crate) const LOANS_LOOKED_MAX: usize = 4096;
+/// An owner inspects a loan once its copy has been unchanged for this many looks. Most loans end sooner.
+pub(crate) const LOAN_UNCHANGED_LOOKS: usize = 2;
+/// A loan is overdue when this many inspections in a row have found it unchanged.
+pub(crate) const LOAN_OVERDUE_INSPECTIONS: u32 = 6;
+/// The loans of a key that this many inspections have found unchanged are returned with one that is overdue. So the
+/// elements of a node that has failed go back together, in their order.
+pub(crate) const LOAN_ACCOMPANIES_INSPECTIONS: u32 = 4;
+// A renewal may take as long again before its loan can be returned.
+const _: () = assert!(
+    2 * LOAN_RENEWED_MS
+        <= (LOAN_UNCHANGED_LOOKS as u64 + LOAN_ACCOMPANIES_INSPECTIONS as u64 - 1) * LOAN_LOOK_MS
+);
 /// From this number of keys on, FLUSHDB replaces the keyspace with an empty one. Fewer keys are deleted one by one,
 /// which is faster than telling all nodes of a new cluster table.
 pub(crate) const REDIS_REPLACED_KEYS_MIN: u64 = 10_000;

@@ -62,6 +62,9 @@ impl Host for Nodes {
     fn isolation(&self) -> Option<Isolation> {
         self.1
     }
+    fn last_failure_of_peer(&self, _: Instant) -> Option<Instant> {
+        None
+    }
     fn leader(&self, shard: Shard) -> Option<NodeId> {
         self.0.sector(shard.1).holders(1).next()
     }

@@ -252,3 +252,18 @@ fn a_secure_cluster_audits_an_erasure_without_its_keys() {
     assert_eq!([&line["user"], &line["action"], &line["detail"]], ["admin", "erase", "keys of default"]);
     assert_gone(&cluster);
 }
+
+#[test]
+fn an_erasure_outlasts_the_loan_of_a_dead_node_and_leaves_no_byte_of_it() {
+    let mut cluster = Cluster::with_node_args(3, 3, NODE_ARGS);
+    let mut redis = Redis::of(&mut cluster.nodes[0]);
+    assert_eq!(redis.ask(&format!("RPUSH {SECRET}:queue {SECRET}-job")), "1");
+    let mut worker = Redis::of(&mut cluster.nodes[1]);
+    assert!(worker.ask(&format!("LPOP {SECRET}:queue")).contains(SECRET));
+    cluster.nodes[1].kill();
+    cluster.start_node(1);
+    cluster.settle();
+    printed(run(&cluster, &["-k", "redis-0", "erase", &format!("{SECRET}:queue")]));
+    assert_gone(&cluster);
+    assert_eq!(Redis::of(&mut cluster.nodes[0]).ask("DBSIZE"), "0");
+}

@@ -5,7 +5,7 @@ use crate::overload::overload;
 use crate::{
     CrashSettings, LeftOut, PLACING_SEEDS, RESIZING_SEEDS, Settings, crash_sweep, flip_sweep, insist, run,
     run_backups, run_caches, run_channels, run_erasure, run_flushes, run_large, run_managers, run_mirror,
-    run_prefixes, run_redis, run_rights, run_trouble, run_users, run_waiters, run_watches,
+    run_prefixes, run_queues, run_redis, run_rights, run_trouble, run_users, run_waiters, run_watches,
 };
 use gtstore_protocol::mutant::Planted;
 
@@ -32,6 +32,7 @@ pub enum Scenario {
     Flushes,
     Prefixes,
     Waiters,
+    Queues,
     Caches,
     Channels,
     Troubles,
@@ -69,6 +70,7 @@ impl Scenario {
             Self::Flushes => run_flushes(seed, planted),
             Self::Prefixes => run_prefixes(seed, planted),
             Self::Waiters => run_waiters(seed, planted),
+            Self::Queues => run_queues(seed, planted),
             Self::Caches => run_caches(seed, planted),
             Self::Channels => run_channels(seed, planted),
             Self::Troubles => run_trouble(seed, planted),
@@ -129,6 +131,7 @@ impl Scenario {
             Self::Flushes => " --flushes",
             Self::Prefixes => " --prefixes",
             Self::Waiters => " --waiters",
+            Self::Queues => " --queues",
             Self::Caches => " --caches",
             Self::Channels => " --channels",
             Self::Troubles => " --troubles",

@@ -129,6 +129,7 @@ impl Node {
             LocalRequest::Channels(orders) => self.channels.on_orders(orders, &mut self.env),
             LocalRequest::Poll(id, node, poll) => self.feed.ask(id, node, poll, &mut self.env),
             LocalRequest::Wait(notes) => self.requests.strong.send_wait_notes(notes, &mut self.env),
+            LocalRequest::Lending(is_lending) => self.winding.is_lending = is_lending,
             LocalRequest::Keyspace(name, durability, placement) if self.is_manager_up => {
                 let placement = (self.env.base.view.level() >= Level::ELEVEN).then_some(placement);
                 self.tell_manager(NodeToManager::WantKeyspace { name, durability, placement });
@@ -447,6 +448,7 @@ impl Node {
         if self.env.peers.incarnations.note_fence(self.env.replica.fence()) {
             self.store_incarnations();
         }
+        self.wind_down();
         self.ask_clocks();
         self.announce_return();
         self.requests.keep_bounds(&mut self.env);
@@ -532,6 +534,7 @@ fn is_request_traffic(input: &Input) -> bool {
         input,
         Input::Requests(_)
             | Input::Local(LocalRequest::Data(_) | LocalRequest::Channels(_) | LocalRequest::Wait(_))
+            | Input::Local(LocalRequest::Lending(_))
             | Input::Client { message: ClientRequest::Data { .. }, .. }
             | Input::Peer {
                 message: Request::Forward { .. }

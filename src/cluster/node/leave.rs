@@ -48,7 +48,7 @@ impl Node {
 
     /// Stops the node. With `--leave-on-stop` the first call has it leave first, and a second one stops it.
     pub(super) fn on_stop(&mut self) {
-        let base = &mut self.env.base;
+        let base = &self.env.base;
         // A member that waits to be admitted owns nothing, but must leave, too: reaping waits for every member.
         let is_member = base.view.is_staying() || base.view.member_state() == Some(MemberState::Leaving);
         if base.options.leave_on_stop && is_member && self.departure == Departure::None {
@@ -56,7 +56,9 @@ impl Node {
             self.departure = Departure::Wanted;
             self.report();
         } else {
-            base.is_stopping = true;
+            // A further signal does not wait for loans.
+            self.env.base.is_stopping |= self.is_winding_down();
+            self.stop();
         }
     }
 
@@ -65,7 +67,7 @@ impl Node {
             log::error!(
                 "this node cannot leave the cluster: {text}; it stops, and stays a member that is away"
             );
-            self.env.base.is_stopping = true;
+            self.stop();
         }
     }
 
@@ -73,7 +75,7 @@ impl Node {
     /// since a manager that has restarted or taken over rejects former members.
     pub(super) fn on_rejected(&mut self, text: &str) {
         match self.departure {
-            Departure::Over => self.env.base.is_stopping = true,
+            Departure::Over => self.stop(),
             Departure::None | Departure::Wanted => {
                 self.fail(format!("the manager does not take this node: {text}"));
             }
@@ -93,7 +95,9 @@ impl Node {
             self.tell_manager(NodeToManager::HandedOver);
         } else if self.departure != Departure::Over {
             log::warn!("this node has left the cluster: safe to stop");
-            self.env.base.is_stopping |= self.departure == Departure::Wanted;
+            if self.departure == Departure::Wanted {
+                self.stop();
+            }
             self.departure = Departure::Over;
             self.env.base.out.push(Output::Left);
         }

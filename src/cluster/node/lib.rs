@@ -38,6 +38,7 @@ mod lapse;
 mod lasting;
 mod leave;
 pub mod limits;
+mod loans;
 mod losses;
 mod membership;
 mod options;
@@ -61,6 +62,7 @@ mod upkeep;
 mod view;
 
 pub use filter::Bit;
+pub use gtstore_engine::LoanName;
 pub use isolation::Isolation;
 pub use lapse::Lapses;
 pub use options::Options;
@@ -98,6 +100,7 @@ use io::{Input, Output};
 use lapse::Silences;
 use lasting::Lasting;
 use leave::Departure;
+use loans::WindingDown;
 use peers::{Incarnations, Peers};
 use pending::Owner;
 use replica::Replica;
@@ -119,6 +122,7 @@ pub struct Node {
     faults: Faults,
     stage: Stage,
     departure: Departure,
+    winding: WindingDown,
     drain: Drain,
     failovers: Failovers,
     flushes: Flushes,
@@ -173,6 +177,7 @@ impl Node {
             access: NodeCopy::new(AccessList::awaited()),
             stage: Stage::Opened,
             departure: Departure::default(),
+            winding: WindingDown::default(),
             drain: Drain::default(),
             failovers: Failovers::default(),
             flushes: Flushes::default(),
@@ -435,6 +440,7 @@ impl Machine for Node {
             self.silences.review_at,
             self.drain.look_at,
             self.failovers.deadline(),
+            self.winding.deadline(),
             self.flushes.deadline(),
             self.requests.bounds.look_at,
             self.feed.deadline(),

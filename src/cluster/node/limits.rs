@@ -366,6 +366,12 @@ pub(crate) const SETTLED_BYTES_AT_ONCE: usize = LINK_BYTES_MAX / 16;
 pub(crate) const SETTLED_PROPOSALS_AT_ONCE: usize = 4096;
 /// Bytes of changes at which a multi-key proposal takes no further request.
 pub(crate) const FRAME_BYTES_FULL: usize = 2 << 20;
+/// How long a node that is told to stop waits for its Redis port to settle its loans, in milliseconds. That is the
+/// time for which a delivered loan is kept, and some for its release.
+pub(crate) const STOP_FOR_OWN_LOANS_MS: u64 = 2000;
+/// How long such a node waits while its copies have loans of other nodes, in milliseconds. Busy workers always have
+/// some, so this is only long enough for a node that stops at the same moment.
+pub(crate) const STOP_FOR_OTHER_LOANS_MS: u64 = 1500;
 /// Most bytes that one request on several keys may change in a single proposal. A larger one runs as a transaction with
 /// locks.
 pub(crate) const JOB_BYTES_MAX: usize = LARGE_VALUE_BYTES_MAX + (8 << 20);

@@ -10,6 +10,7 @@
 //! | [`scripts`] | Lua scripts |
 //! | [`events`] | what keyspace notifications say of a change |
 //! | [`pages`] | large collections, as trees of registers |
+//! | [`loans`] | what a pop has taken, until its client has it |
 //! | [`mirror`] | what a mirror reads and writes of a key and its pages |
 //! | [`rdb`] | the format of Redis' snapshots, and of DUMP and RESTORE |
 //! | `expiring` | the value of a hash whose fields expire |
@@ -23,6 +24,7 @@ pub mod events;
 pub(crate) mod expiring;
 mod kind;
 pub mod limits;
+pub mod loans;
 pub mod mirror;
 mod needs;
 pub mod pages;

@@ -3,6 +3,7 @@
 //! Keys with a TTL are counted by the second in which they expire. A cursor follows the wall clock through those
 //! seconds, in both directions, so a key is counted as dead at most a second after its expiry.
 
+use super::loans::Loans;
 use super::outline::{Kind, Stored};
 use crate::limits::SWEEP_KEYS_PER_TURN;
 use gtstore_protocol::types::{KeyspaceId, WallMs};
@@ -27,6 +28,7 @@ pub(super) struct Census {
     expiring: BTreeMap<u32, u32>,
     /// Keys that expire up to this second are counted as dead.
     cursor: u32,
+    pub(super) loans: Loans,
 }
 
 impl Expiry {
@@ -57,6 +59,10 @@ impl Census {
     ) {
         if before != after && keyspace < FIRST_UNCOUNTED {
             let is_own = keyspace.is_strong() && key.starts_with(Address::PREFIX);
+            let has_value = |expiry: Option<Expiry>| expiry.is_some_and(|it| it != Expiry::DELETED);
+            if is_own && has_value(before) != has_value(after) && key.starts_with(Address::LOAN_PREFIX) {
+                self.loans.note((keyspace, key), has_value(after));
+            }
             let counts = |expiry: &Expiry| !is_own || *expiry == Expiry::DELETED;
             let (before, after) = (before.filter(counts), after.filter(counts));
             before.into_iter().for_each(|expiry| self.remove(expiry));
@@ -95,7 +101,7 @@ impl Census {
 
     /// An estimate of the memory used, in bytes. The nodes of a B-tree are at least half full.
     pub(super) fn bytes(&self) -> usize {
-        self.expiring.len() * 2 * size_of::<(u32, u32)>()
+        self.expiring.len() * 2 * size_of::<(u32, u32)>() + self.loans.bytes()
     }
 
     fn add(&mut self, expiry: Expiry) {

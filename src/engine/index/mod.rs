@@ -13,6 +13,7 @@ mod entry;
 mod expiry;
 #[cfg(test)]
 mod footprint;
+pub(super) mod loans;
 pub(super) mod matching;
 mod order;
 pub(super) mod outline;
@@ -574,6 +575,13 @@ impl Index {
     /// The number of live keys, and the number of deleted or expired keys. Hints are not counted.
     pub(super) fn key_counts(&self) -> (u64, u64) {
         self.census.counts()
+    }
+
+    pub(super) fn loans(
+        &self,
+        after: Option<&loans::LoanName>,
+    ) -> impl Iterator<Item = &loans::LoanName> + use<'_> {
+        self.census.loans.after(after)
     }
 
     /// The bytes of memory that cannot be evicted: hash tables, orders, entries and memory-only values.

@@ -28,8 +28,13 @@ impl Weight {
         if before == after {
             return;
         }
+        let is_page = is_page(key);
+        // A pop must make room at once, so the loan that keeps its element for a moment does not count.
+        if is_page && key.1.starts_with(Address::LOAN_PREFIX) {
+            return;
+        }
         self.bytes = self.bytes + after - before;
-        if is_page(key) {
+        if is_page {
             self.page_bytes = self.page_bytes + after - before;
         } else {
             self.keys = self.keys + u64::from(after > 0) - u64::from(before > 0);
@@ -60,8 +65,8 @@ pub(super) fn bytes_of(
         .map_or(0, |sum| sum + key.len() as u64)
 }
 
-/// Whether a key is a page of a collection. Checking for an internal key is enough, because no other internal key has a
-/// value.
+/// Whether a key is a page of a collection, or a loan. Checking for an internal key is enough, because no other internal
+/// key has a value.
 #[inline(always)]
 pub(super) fn is_page((keyspace, key): (KeyspaceId, &[u8])) -> bool {
     keyspace.is_strong() && key.starts_with(Address::PREFIX)

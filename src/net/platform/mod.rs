@@ -6,6 +6,7 @@
 //! | `disk` | syncing a file system, preallocation and the page cache |
 //! | `mount` | telling one mount of a file system from the next |
 //! | `process` | the memory, descriptors, signals and priority of processes |
+//! | `unacknowledged` | how much of what was written to a socket its peer has not taken |
 //! | `memory` | the memory limit of the machine and of control groups |
 //!
 //! A fallback may cost speed or a metric, but never durability: it does the work in another way, or reports that it
@@ -23,6 +24,9 @@ mod mount;
 mod process;
 #[cfg(test)]
 mod tests;
+mod unacknowledged;
+
+pub(crate) use unacknowledged::SendQueues;
 
 use rustix::time::ClockId;
 use socket2::Socket;

@@ -105,6 +105,7 @@ pub struct Net {
     /// All connections. A slot with `None` is reserved for a host name that is still being dialed.
     conns: Slab<(ConnId, Option<Conn>)>,
     names: Names,
+    send_queues: crate::platform::SendQueues,
     /// The dials of host names that are in progress.
     races: Vec<Race>,
     /// The number of connections ever opened. It is part of each id, so that a reused slot gets a new id.
@@ -170,6 +171,7 @@ impl Net {
             conns: Slab::new(),
             names,
             races: Vec::new(),
+            send_queues: Default::default(),
             serial: 0,
             places: Places::new(),
             room: Room::new(),

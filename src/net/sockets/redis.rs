@@ -12,6 +12,7 @@ use super::redis_state::Redis;
 use super::unauthenticated::Quota;
 use super::{Flow, Net, NetEvent, RedisEvent, lookup};
 use crate::limits::{REDIS_DISMISSED_FOR, REDIS_LINGER, REDIS_UNSENT_BYTES_MAX};
+use crate::platform::Platform;
 use gtstore_protocol::transport::Unsent;
 use gtstore_protocol::types::ConnId;
 use gtstore_protocol::wire::codec::Writer;
@@ -77,6 +78,18 @@ impl Net {
     pub fn dismiss_redis(&mut self, conn: ConnId, replies: &mut Writer) -> Unsent {
         self.dismissed.push_back((Instant::now() + REDIS_DISMISSED_FOR, conn));
         self.send_redis(conn, replies, Flow::Ends)
+    }
+
+    /// How many of the bytes that were queued for a Redis client its machine has not acknowledged; `None` if the
+    /// connection is closed or reset. With TLS the number may be too high, but it is 0 once all has arrived. Where the
+    /// kernel does not say, only the bytes that it has not taken count.
+    pub fn unacknowledged(&mut self, conn: ConnId) -> Option<usize> {
+        let found = lookup(&mut self.conns, conn)?;
+        let Phase::Redis(Redis { local, .. }) = found.phase else { return None };
+        let in_kernel = self.send_queues.bytes(Platform::current(), local, found.peer);
+        let in_kernel = in_kernel.or_else(|| found.stream.socket.peer_addr().ok().map(|_| 0))?;
+        // A session of TLS does not say how much it holds, so none of the replies can count as arrived.
+        Some(if found.stream.has_unsent() { usize::MAX } else { found.queued() + in_kernel })
     }
 
     pub(super) fn take_in_redis(&mut self, mut socket: TcpStream, peer: SocketAddr) {

@@ -12,10 +12,12 @@
 //! | [`resp`] | requests and replies as bytes |
 //! | [`session`] | connections: pipelining, MULTI's queue, and the commands that need no cluster |
 //! | [`run`] | carrying commands out on the cluster |
+//! | `settle` | releasing and returning the loans of popped elements |
 
 mod port;
 pub mod resp;
 pub mod run;
 pub mod session;
+mod settle;
 
 pub use port::{Port, Usage};

@@ -2,6 +2,7 @@
 
 use super::run::{Local, Runner, id_of};
 use super::session::{Host, Sessions};
+use super::settle::{Returned, Settler};
 use crate::limits::REDIS_REPLACED_KEYS_MIN;
 use gtstore_node::limits::LAPSE_MS;
 use gtstore_node::{Isolation, Lapses, Node, RedisPorts};
@@ -24,6 +25,9 @@ pub struct Port {
     lapses: Option<Lapses>,
     /// Set when the node has had an outage, until the service has told the sockets.
     pub(crate) had_outage: bool,
+    settler: Settler,
+    /// What the node was last told of whether this port has loans to settle.
+    is_lending: bool,
 }
 
 /// How INFO reads the figures of the process.
@@ -46,6 +50,8 @@ impl Port {
             usage,
             lapses: None,
             had_outage: false,
+            settler: Settler::default(),
+            is_lending: false,
         }
     }
 
@@ -58,10 +64,14 @@ impl Port {
             self.on_lapse(now.mono, node, before.outages != node.lapses().outages);
         }
         self.pass_replies();
+        self.sessions.wind_down(node.is_winding_down());
         loop {
             self.sessions
                 .run(now, &NodeHost(node, self.usage))
                 .for_each(|(job_id, job)| self.runner.submit(job_id, job));
+            if let Some(is_lending) = self.settle(now.mono, node) {
+                return Some(LocalRequest::Lending(is_lending));
+            }
             if let Some(orders) = self.sessions.take_orders(now.mono) {
                 return Some(LocalRequest::Channels(orders));
             }
@@ -96,22 +106,45 @@ impl Port {
         self.had_outage |= is_outage;
         if !node.is_planted(Mutant::KeepClientsAfterLapse) {
             self.sessions.let_clients_go();
+            self.settler.doubt_releases();
         }
         if !node.is_planted(Mutant::RetryAfterLapse) {
             self.runner.halt();
         }
     }
 
+    /// Sends the verdicts on loans that are due. Returns whether there are loans to settle, if the node must be told.
+    #[inline]
+    fn settle(&mut self, now: Instant, node: &Node) -> Option<bool> {
+        let has_popped = self.sessions.take_settlements(|settlement| self.settler.push(settlement));
+        let is_urgent = has_popped || node.is_winding_down();
+        self.settler.advance(now, node, is_urgent, |job_id, job| self.runner.submit(job_id, job));
+        while let Some(Returned { keyspace, elements }) = self.settler.returned.pop() {
+            let keyspace = node.table().and_then(|table| table.keyspaces.get(&keyspace));
+            keyspace.into_iter().for_each(|keyspace| self.sessions.count_returned(&keyspace.name, elements));
+        }
+        let is_lending = self.sessions.has_loans() || self.settler.has_own();
+        (std::mem::replace(&mut self.is_lending, is_lending) != is_lending).then_some(is_lending)
+    }
+
     /// Gives the finished jobs to their sessions, and returns their number.
     fn pass_replies(&mut self) -> usize {
         self.runner.take_done().fold(0, |count, done| {
-            self.sessions.finish(done);
+            match done.job_id.conn {
+                Settler::CONN => self.settler.finish(done.job_id.number, done.outcome),
+                _ => self.sessions.finish(done),
+            }
             count + 1
         })
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.sessions.deadline().into_iter().chain(self.runner.deadline()).min()
+        self.sessions
+            .deadline()
+            .into_iter()
+            .chain(self.runner.deadline())
+            .chain(self.settler.deadline())
+            .min()
     }
 }
 
@@ -129,6 +162,10 @@ impl Host for NodeHost<'_> {
 
     fn isolation(&self) -> Option<Isolation> {
         self.0.isolation()
+    }
+
+    fn last_failure_of_peer(&self, now: Instant) -> Option<Instant> {
+        self.0.last_failure_of_peer(now)
     }
 
     fn leader(&self, shard: Shard) -> Option<NodeId> {

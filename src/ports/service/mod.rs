@@ -413,6 +413,21 @@ impl Service {
         });
     }
 
+    /// Lets the Redis sessions ask the sockets what has reached their clients, as in
+    /// [`Sessions::check_deliveries`](redis::session::Sessions::check_deliveries). The reply to an HTTP request has
+    /// arrived once its visit has it.
+    pub fn check_deliveries(
+        &mut self,
+        now: Instant,
+        mut unacknowledged: impl FnMut(ConnId) -> Option<usize>,
+    ) {
+        if let Some(redis) = &mut self.redis {
+            redis
+                .sessions
+                .check_deliveries(now, |conn| if Visits::owns(conn) { None } else { unacknowledged(conn) });
+        }
+    }
+
     /// Passes the turn's Redis replies to `send` without copying them, as
     /// [`Sessions::flush`](redis::session::Sessions::flush) does.
     pub fn flush(&mut self, mut send: impl FnMut(ConnId, &mut Writer, ConnAction) -> Unsent) {

@@ -27,6 +27,8 @@ pub enum LocalRequest {
     /// Tell the leaders of some keys which blocked Redis commands, such as BLPOP, wait for those keys. The replies name
     /// the commands to wake.
     Wait(Vec<WaitNote>),
+    /// Whether the Redis port has popped elements whose loans it has yet to settle. A node does not stop meanwhile.
+    Lending(bool),
     /// Have the manager create this strong keyspace. There is no reply: the keyspace appears in a later table.
     Keyspace(String, Durability, Placement),
     /// Have the manager make another owner the leader of this keyspace.

@@ -12,6 +12,7 @@ pub mod files;
 mod flush;
 mod full_disk;
 mod large;
+mod loans;
 mod lost_pops;
 mod memory;
 mod moving;

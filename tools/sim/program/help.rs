@@ -34,7 +34,7 @@ const VARIANTS: [(&str, &str); 7] = [
 ];
 
 /// The flags that choose another scenario.
-const SCENARIOS: [(&str, &str); 17] = [
+const SCENARIOS: [(&str, &str); 18] = [
     (
         "redis",
         "Send Redis pipelines, MULTI, WATCH, scripts and stream commands under faults. Each write must apply at most \
@@ -53,6 +53,11 @@ const SCENARIOS: [(&str, &str); 17] = [
         "waiters",
         "Block Redis clients. Without faults they must be served at once and in order. Under faults no element may \
          be lost or delivered twice.",
+    ),
+    (
+        "queues",
+        "Let workers pop jobs, time out and connect again. Each acknowledged element must be delivered or still \
+         queued, and without a failure none may come twice.",
     ),
     (
         "caches",

@@ -15,6 +15,7 @@
 //! | `large` | clusters in which most peers are distant, with seeds of their own |
 //! | `backup/` | backups and restores under faults, with seeds of their own |
 //! | `mirror/` | a mirror and its promotion under faults, with seeds of their own |
+//! | `queues` | workers that pop jobs, with seeds of their own |
 //! | `waiters` | blocked Redis clients, with seeds of their own |
 //! | `caches` | Redis clients that cache what they read, with seeds of their own |
 //! | `watch/` | watches under faults, with seeds of their own |
@@ -27,6 +28,7 @@ mod clocks;
 mod erasure;
 mod large;
 mod mirror;
+mod queues;
 mod slowness;
 mod stage;
 mod upkeep;
@@ -39,6 +41,7 @@ pub use caches::run_caches;
 pub use erasure::run_erasure;
 pub use large::{LARGE_COUNT, run_large};
 pub use mirror::run_mirror;
+pub use queues::run_queues;
 pub use waiters::run_waiters;
 pub use watch::run_watches;
 

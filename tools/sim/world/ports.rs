@@ -176,6 +176,10 @@ impl World {
     /// Begins the ports' turn: the authenticator screens the clients' events, and those that pass are delivered.
     pub(crate) fn hear_clients(&mut self, proc: ProcId) {
         let now_us = self.now_us;
+        // The ports of an owner look for overdue loans, even if they have no clients.
+        if self.node(proc).is_some_and(|node| node.loans(None).next().is_some()) {
+            self.use_ports(proc);
+        }
         let Some(ports) = self.used_ports(proc) else { return };
         let done = ports.checks.extract_if(.., |check| check.done_us <= now_us);
         let checked: Vec<_> = done.map(|check| (check.by, check.is_right)).collect();
@@ -260,18 +264,20 @@ impl World {
             return;
         }
         self.call_service(proc, Service::end_turn);
-        let lapses = self.node(proc).map(Node::lapses);
+        let (lapses, now) = (self.node(proc).map(Node::lapses), self.procs[proc.0].now(self.now_us));
         let Some(ports) = &mut self.procs[proc.0].ports else { return };
         ports.lapses = lapses;
         let mut closed = Vec::new();
+        ports.service.check_deliveries(now.mono, |conn| self.sockets.unacknowledged(conn));
         ports.service.flush(|conn, replies, action| {
             let mut bytes = std::mem::take(replies).into_bytes();
             while !bytes.is_empty() {
+                let before = bytes.len();
                 let Some(reply) = resp::take_reply(&mut bytes) else {
                     self.fatal.push(format!("a Redis reply is malformed before {bytes:?}"));
                     break;
                 };
-                self.sockets.receive(conn, Received::Redis(reply));
+                self.sockets.reply(conn, reply, before - bytes.len());
             }
             match action {
                 ConnAction::Read | ConnAction::Wait => {}

@@ -54,6 +54,8 @@ pub(super) struct Socket {
     pub(super) hello: Option<Hello>,
     /// Whether the node is told that this Redis client is far behind with reading.
     pub(super) is_backed_up: bool,
+    /// While a Redis client's replies are delayed: those that are on their way, and their bytes.
+    pub(super) delayed: Option<(Vec<Reply>, usize)>,
     received: Vec<Received>,
 }
 
@@ -71,6 +73,23 @@ impl Sockets {
         if let Some(socket) = self.open_mut(conn) {
             socket.received.push(received);
         }
+    }
+
+    /// Takes a reply of this many bytes for a Redis client.
+    pub(super) fn reply(&mut self, conn: ConnId, reply: Reply, bytes: usize) {
+        match self.open_mut(conn).and_then(|socket| socket.delayed.as_mut()) {
+            Some((replies, all_bytes)) => {
+                replies.push(reply);
+                *all_bytes += bytes;
+            }
+            None => self.receive(conn, Received::Redis(reply)),
+        }
+    }
+
+    /// The bytes of replies that have not reached a Redis client; `None` if its connection is closed.
+    pub(super) fn unacknowledged(&self, conn: ConnId) -> Option<usize> {
+        let socket = self.get(conn).filter(|socket| !socket.is_closed)?;
+        Some(socket.delayed.as_ref().map_or(0, |delayed| delayed.1))
     }
 
     /// What TLS would know about an open connection. No client shows a certificate.
@@ -101,6 +120,7 @@ impl World {
             is_closed: false,
             hello: None,
             is_backed_up: false,
+            delayed: None,
             received: Vec::new(),
         };
         self.sockets.0.push(socket);
@@ -168,6 +188,24 @@ impl World {
         if std::mem::replace(&mut socket.is_backed_up, is_backed_up) && !is_backed_up {
             self.raise(conn, NetEvent::Redis { conn, event: RedisEvent::Drained });
         }
+    }
+
+    /// Keeps a Redis client's further replies in the network, or delivers those that are there. They are lost if the
+    /// connection has ended meanwhile.
+    pub(crate) fn delay_replies(&mut self, conn: ConnId, delays: bool) {
+        let is_connected = self.is_connected(conn);
+        let Some(socket) = self.sockets.get_mut(conn).filter(|_| is_connected) else { return };
+        match delays {
+            true => drop(socket.delayed.get_or_insert_default()),
+            false => socket
+                .received
+                .extend(socket.delayed.take().into_iter().flat_map(|it| it.0).map(Received::Redis)),
+        }
+    }
+
+    /// Closes a client's side of a Redis connection. Replies may still arrive.
+    pub(crate) fn end_input(&mut self, conn: ConnId) {
+        self.raise(conn, NetEvent::Redis { conn, event: RedisEvent::Ended });
     }
 
     /// Closes a connection. The node still handles what was sent before.

@@ -8,6 +8,7 @@ pub use unknown::why_left_out;
 
 use super::commands::{self, View, sort};
 use super::events::Before;
+use super::loans::{LoanId, SETTLE_WORD};
 use super::pages::PageCache;
 use super::reply::Reply;
 use super::single_key::needs_room;
@@ -24,6 +25,8 @@ pub struct Call {
     pub spec: &'static Spec,
     /// All words of the command, beginning with its name.
     pub args: Vec<Bytes>,
+    /// For a pop: the id of the loan that keeps its elements until the client has them.
+    pub loan: Option<LoanId>,
 }
 
 /// What a command does with its keys.
@@ -59,8 +62,22 @@ impl Call {
         }
         let words = usize::from(spec.arity.unsigned_abs());
         match args.len() == words || (spec.arity < 0 && args.len() > words) {
-            true => Ok(Self { spec, args }),
+            true => Ok(Self { spec, args, loan: None }),
             false => Err((Reply::wrong_arity(spec.name), Some(spec.name))),
+        }
+    }
+
+    /// Reads a command that a node has sent. Unlike a client's, it may begin with the id of its loan, or settle one.
+    pub(crate) fn decode(mut words: Vec<Bytes>) -> Option<Self> {
+        match words.first()? {
+            first if !first.starts_with(b"\0") => Self::parse(words).ok(),
+            first if first == SETTLE_WORD => {
+                (words.len() == 3).then_some(Self { spec: &table::SETTLE, args: words, loan: None })
+            }
+            _ => {
+                let loan = Some(LoanId::of_word(&words.remove(0))?);
+                Self::parse(words).ok().map(|call| Self { loan, ..call })
+            }
         }
     }
 
@@ -167,7 +184,10 @@ impl Call {
         let of_pages = || page_cache.map_or((0, 0), |cache| (cache.steps(), cache.touched_bytes()));
         let ((page_steps, touched_bytes), steps) = (of_pages(), view.work().steps());
         page_cache.into_iter().for_each(PageCache::begin_command);
-        let noting = view.journal().filter(|_| writes).map(|journal| (Before::of(self, view), journal));
+        // A return has the events of the push that it runs.
+        let has_events = writes && !self.spec.flags.has(Flags::SETTLES);
+        let noting = view.journal().filter(|_| has_events).map(|journal| (Before::of(self, view), journal));
+        view.loan = self.loan;
         let (Ok(reply) | Err(reply)) = view.work().reserve(0).and_then(|()| handler(view, &self.args));
         noting.into_iter().for_each(|(keys, journal)| keys.note(&reply, view, journal));
         let (weight, after) = (reply.weight(), of_pages());

@@ -29,7 +29,7 @@ impl Call {
         let id = |(_, id): &(Reply, Reply)| if let Reply::Bulk(id) = id { Some(id.clone()) } else { None };
         let args: Vec<Bytes> =
             self.args[..keys.end].iter().cloned().chain(ids.iter().filter_map(id)).collect();
-        (args.len() == self.args.len()).then_some(Self { spec: self.spec, args })
+        (args.len() == self.args.len()).then_some(Self { spec: self.spec, args, loan: None })
     }
 
     /// For an XREADGROUP: a read-only command that checks whether it is worth running, so that a waiting consumer
@@ -61,7 +61,7 @@ impl Call {
         }
         let piece = |(key, id): (&Bytes, &Bytes)| {
             let args = options.iter().chain([key, id]).cloned().collect();
-            (key.clone(), Self { spec: self.spec, args })
+            (key.clone(), Self { spec: self.spec, args, loan: None })
         };
         Some(self.args[keys.clone()].iter().zip(&self.args[keys.end..]).map(piece).collect())
     }

@@ -5,6 +5,7 @@ use super::numbers::{at_least, integer, pop_count, signed_count};
 use super::view::View;
 use super::words::{NO_SUCH_KEY, Outcome, Span, is, multi_pop, one_of, timeout_ms, wrong_arity};
 use crate::kind::Kind;
+use crate::loans::{Origin, lend};
 use crate::reply::Reply;
 use bytes::Bytes;
 use std::ops::Range;
@@ -21,6 +22,11 @@ impl End {
     /// The positions of up to `count` elements at this end of a list.
     fn span(self, length: usize, count: usize) -> Range<usize> {
         if self == Self::Left { 0..count.min(length) } else { length.saturating_sub(count)..length }
+    }
+
+    /// Where a pop at this end takes elements from a key, with the expiry that the key has before.
+    fn origin(self, view: &View<'_>, key: &[u8]) -> (Origin, Option<u64>) {
+        (if self == Self::Left { Origin::Left } else { Origin::Right }, view.expiry_ms(key))
     }
 
     /// The position at which a push at this end inserts.
@@ -66,10 +72,12 @@ fn take(view: &mut View<'_>, key: &Bytes, end: End, count: usize) -> Result<Vec<
     let paged = &mut view.paged(key, Kind::List)?;
     let span = end.span(view.len_in((key, Kind::List), paged.as_ref())?, count);
     let mut taken = view.range_in((key, Kind::List), paged.as_mut(), span.clone())?;
+    let origin = end.origin(view, key);
     view.remove_in((key, Kind::List), paged.as_mut(), &[span])?;
     if end == End::Right {
         taken.reverse();
     }
+    lend(view, key, origin, &taken);
     Ok(taken)
 }
 
@@ -78,7 +86,9 @@ fn take_one(view: &mut View<'_>, key: &Bytes, end: End) -> Result<Option<Bytes>,
     let length @ 1.. = view.len_in((key, Kind::List), paged.as_ref())? else { return Ok(None) };
     let span = end.span(length, 1);
     let element = view.entry_in((key, Kind::List), paged.as_mut(), span.start)?;
+    let origin = end.origin(view, key);
     view.remove_in((key, Kind::List), paged.as_mut(), &[span])?;
+    lend(view, key, origin, std::slice::from_ref(&element));
     Ok(Some(element))
 }
 

@@ -8,6 +8,7 @@ use super::view::View;
 use super::words::{Outcome, is, multi_pop, timeout_ms, wrong_arity};
 use super::{picks, scan};
 use crate::kind::Kind;
+use crate::loans::{Origin, lend};
 use crate::reply::{Reply, double_text};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -26,7 +27,7 @@ pub(super) fn entry(score: f64, member: &[u8]) -> Bytes {
 }
 
 /// The score of an entry, or 0 if it is damaged.
-pub(super) fn score(entry: &[u8]) -> f64 {
+pub(crate) fn score(entry: &[u8]) -> f64 {
     let ordered = entry.first_chunk().map_or(SIGN, |&bytes| u64::from_be_bytes(bytes));
     Some(f64::from_bits(if ordered & SIGN == 0 { !ordered } else { ordered ^ SIGN }))
         .filter(|score| !score.is_nan())
@@ -205,7 +206,9 @@ fn take(view: &mut View<'_>, key: &Bytes, end: End, count: usize) -> Result<Vec<
     let length = view.len(key, Kind::SortedSet)?;
     let ranks = 0..count.min(length);
     let taken = end.read(view, key, ranks.clone())?;
+    let origin = (Origin::Sorted, view.expiry_ms(key));
     view.remove(key, Kind::SortedSet, &[end.flip(length, ranks)])?;
+    lend(view, key, origin, &taken);
     Ok(taken.into_iter().map(pair).collect())
 }
 

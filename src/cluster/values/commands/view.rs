@@ -11,6 +11,7 @@ use super::work::Work;
 use crate::events::Journal;
 use crate::expiring::{self, is_expiring};
 use crate::kind::Kind;
+use crate::loans::LoanId;
 use crate::pages::{Bookmark, PageCache, Paged, is_head};
 use crate::reply::Reply;
 use crate::step::StepLimits;
@@ -58,6 +59,8 @@ pub struct View<'a> {
     /// The running script has removed something from a key, as a worker does when it takes a job from a queue. Its
     /// further commands are then allowed even if the disk or the keyspace is full, so that a full queue can be drained.
     pub(crate) is_draining: bool,
+    /// The id of the running command's loan.
+    pub(crate) loan: Option<LoanId>,
     pub(crate) conversion: Conversion,
     now_ms: u64,
     random: u64,
@@ -202,6 +205,7 @@ impl<'a> View<'a> {
             surroundings: None,
             needs_room: false,
             is_draining: false,
+            loan: None,
             conversion: Conversion::AtOnce,
             now_ms,
             random: seed,
@@ -348,7 +352,7 @@ impl<'a> View<'a> {
     }
 
     /// Changes the expiry of a key, if it exists.
-    pub(super) fn expire(&mut self, key: &Bytes, expiry_ms: Option<u64>) {
+    pub(crate) fn expire(&mut self, key: &Bytes, expiry_ms: Option<u64>) {
         let item = self.take(key).map(|item| Item { expiry_ms, ..item });
         self.put(key, item);
     }

@@ -225,6 +225,20 @@ impl<'a> PageCache<'a> {
         self.set(key, page, false).is_ok()
     }
 
+    /// The loan in a slot of a client's key; `None` if there is none.
+    pub(super) fn loan(&self, owner: &[u8], slot: u64) -> Result<Option<Bytes>, Fault> {
+        match self.read_unsearched(PageName::of_loans(owner), slot) {
+            Err(Fault::Damaged) => Ok(None),
+            read => read.map(Some),
+        }
+    }
+
+    /// Writes or deletes the loan in a slot. The change stays even if it exceeds the step's limit on written bytes,
+    /// because it belongs to a change of the collection that has been made. A loan that is too large is not written.
+    pub(super) fn put_loan(&self, owner: &[u8], slot: u64, loan: Option<Bytes>) {
+        let _ = self.write((PageName::of_loans(owner), slot), loan, false);
+    }
+
     pub(crate) fn memory(&self) -> Option<&'a dyn Memory> {
         self.source.memory()
     }
@@ -258,7 +272,8 @@ impl<'a> PageCache<'a> {
     }
 
     fn set(&self, key: Bytes, page: Option<Bytes>, is_new: bool) -> Result<(), Fault> {
-        let (name, number) = PageName::of(&key).zip(PageName::number_of(&key)).ok_or(Fault::Damaged)?;
+        let (name, number) =
+            PageName::of_page_or_loan(&key).zip(PageName::number_of(&key)).ok_or(Fault::Damaged)?;
         self.write((name, number), page, is_new)
     }
 

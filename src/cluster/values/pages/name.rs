@@ -5,6 +5,9 @@
 //! ```
 //! The hash tag puts the page into the same slot as the collection's key. That key is included in full, so that an
 //! erasure by prefix finds the pages even of a collection that was deleted long ago.
+//!
+//! A [loan](crate::loans) is read and written like a page, and has such a key with `l` in place of `p`. It belongs to
+//! no collection, so backups, mirrors and the search for orphans do not take it for a page.
 
 use bytes::Bytes;
 use gtstore_protocol::limits::KEY_BYTES_MAX;
@@ -14,6 +17,8 @@ use gtstore_protocol::wire::peer::Address;
 const NUMBER_BYTES: usize = 6;
 pub(super) const NUMBER_MAX: u64 = (1 << (8 * NUMBER_BYTES)) - 1;
 const NUMBER_AT: usize = Address::PREFIX.len() + 5 + size_of::<u64>();
+/// What the key of a loan has in place of a collection's id.
+const LOANS: u64 = u64::MAX;
 /// The longest key whose collection can have pages.
 pub(super) const OWNER_BYTES_MAX: usize = KEY_BYTES_MAX - NUMBER_AT - NUMBER_BYTES;
 
@@ -29,9 +34,30 @@ impl<'a> PageName<'a> {
     /// Parses a key of a strong keyspace; `None` if it is not the key of a page.
     #[must_use]
     pub fn of(key: &'a [u8]) -> Option<Self> {
-        let [b'p', b'{', _, _, b'}', rest @ ..] = key.strip_prefix(Address::PREFIX)? else { return None };
+        Self::of_page_or_loan(key).filter(|name| !name.is_of_loans())
+    }
+
+    /// Like [`of`](Self::of), but accepts the key of a loan too.
+    #[must_use]
+    pub fn of_page_or_loan(key: &'a [u8]) -> Option<Self> {
+        let [mark, b'{', _, _, b'}', rest @ ..] = key.strip_prefix(Address::PREFIX)? else { return None };
         let (id, rest) = rest.split_first_chunk()?;
-        Some(Self { owner: rest.get(NUMBER_BYTES..)?, id: u64::from_be_bytes(*id) })
+        let name = Self { owner: rest.get(NUMBER_BYTES..)?, id: u64::from_be_bytes(*id) };
+        (name.mark() == *mark).then_some(name)
+    }
+
+    /// The name that the loans of a client's key share. Their numbers are their slots.
+    pub(crate) fn of_loans(owner: &'a [u8]) -> Self {
+        Self { owner, id: LOANS }
+    }
+
+    #[must_use]
+    pub fn is_of_loans(self) -> bool {
+        self.id == LOANS
+    }
+
+    fn mark(self) -> u8 {
+        if self.is_of_loans() { b'l' } else { b'p' }
     }
 
     /// The number in the key of a page.
@@ -52,20 +78,20 @@ impl<'a> PageName<'a> {
     /// The key of the collection's page 0.
     pub(super) fn first_key(self) -> Vec<u8> {
         let (tag, id) = (tag_beside(self.owner), self.id.to_be_bytes());
-        [Address::PREFIX, b"p{", &tag, b"}", &id, &[0; NUMBER_BYTES], self.owner].concat()
+        [Address::PREFIX, &[self.mark(), b'{'], &tag, b"}", &id, &[0; NUMBER_BYTES], self.owner].concat()
     }
 }
 
-/// The client's key to which a key of a strong keyspace belongs: that of its collection if it is a page.
+/// The client's key to which a key of a strong keyspace belongs: that of its collection if it is a page or a loan.
 #[must_use]
 pub fn owner_of(key: &[u8]) -> &[u8] {
-    PageName::of(key).map_or(key, |name| name.owner)
+    PageName::of_page_or_loan(key).map_or(key, |name| name.owner)
 }
 
-/// Whether a key could be that of a page of this client's key.
+/// Whether a key could be that of a page or a loan of this client's key.
 pub(crate) fn is_page_of(key: &[u8], owner: &[u8]) -> bool {
     let is_beside = |name: PageName<'_>| name.first_key()[..NUMBER_AT] == key[..NUMBER_AT];
-    PageName::of(key).is_some_and(|name| name.owner == owner && is_beside(name))
+    PageName::of_page_or_loan(key).is_some_and(|name| name.owner == owner && is_beside(name))
 }
 
 /// The collection's key, in a key that [`PageName`] has made.

@@ -44,6 +44,7 @@ struct Entry {
     writes: bool,
     grows: bool,
     needs_time: bool,
+    has_loan: bool,
     /// Whether a limit has refused the command when it was sent alone.
     needs_batch: bool,
 }
@@ -164,6 +165,13 @@ impl Commands {
         Some(name)
     }
 
+    /// Whether the first command is a pop with a loan.
+    #[inline]
+    #[must_use]
+    pub fn first_has_loan(&self) -> bool {
+        self.entries.get(self.first).is_some_and(|entry| entry.has_loan)
+    }
+
     /// Marks the command at index `count` so that it is never sent in a batch.
     pub fn set_apart(&mut self, count: usize) {
         if let Some(entry) = self.entries.get_mut(self.first.saturating_add(count)) {
@@ -280,7 +288,7 @@ impl Commands {
         if let Some((_, text)) = self.texts.iter().find(|it| it.0 == at) {
             args.last_mut()?.clone_from(text);
         }
-        Call::parse(args).ok()
+        Call::decode(args)
     }
 
     /// The longest prefix of the commands that can go to one leader in one batch. `None` if the first command cannot be
@@ -377,12 +385,17 @@ impl Commands {
             writes: false,
             grows: false,
             needs_time: false,
+            has_loan: false,
             needs_batch: false,
         }
     }
 
     fn put_call(&mut self, call: &Call, listings: &[u8], entry: &mut Entry) {
-        self.put_head(Verb::Call, call.args.len());
+        self.put_head(Verb::Call, usize::from(call.loan.is_some()) + call.args.len());
+        if let Some(loan) = call.loan {
+            self.put_word(&loan.word());
+            entry.has_loan = true;
+        }
         match call.args.split_last().filter(|_| call.spec.flags.has(Flags::SCRIPT)) {
             Some((text, words)) => {
                 words.iter().map(|word| &word[..]).chain([listings]).for_each(|word| self.put_word(word));

@@ -209,7 +209,7 @@ impl<'a> Decoder<'a> {
         for _ in 0..count {
             args.push(self.bytes.slice_ref(self.word()?));
         }
-        let call = Call::parse(args).ok().filter(|call| matches!(call.spec.class, Class::Keys(_)))?;
+        let call = Call::decode(args).filter(|call| matches!(call.spec.class, Class::Keys(_)))?;
         let access = match call.access() {
             Access::Read => KeyAccess::Read,
             Access::Overwrite => KeyAccess::Overwrite,

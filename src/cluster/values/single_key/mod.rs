@@ -194,7 +194,10 @@ impl Head {
         let mut out = self.begin(order, calls.clone().map(call_bytes).sum());
         let (mut writes, mut grows) = (false, false);
         for call in calls {
-            Field::<Words>::write(&call.args, &mut out);
+            match call.loan {
+                Some(loan) => Field::<Words>::write(&[&[loan.word()], &call.args[..]].concat(), &mut out),
+                None => Field::<Words>::write(&call.args, &mut out),
+            }
             if call.access() != Access::Read {
                 (writes, grows) = (true, grows || needs_room(call));
             }
@@ -310,10 +313,11 @@ pub fn run(
             let mark = paging.map(|it| (it.page_cache, it.page_cache.mark()));
             let ran = run_calls(reader, (head, &order), held.stored, setting, paging);
             // Pages may change only together with the key's value, so their changes are undone unless that is written.
-            mark.filter(|_| !(setting.writes && matches!(ran, Ok((_, Some(_))))))
+            let is_written = ran.as_ref().is_ok_and(|ran| ran.change.is_some() || ran.has_settled);
+            mark.filter(|_| !(setting.writes && is_written))
                 .into_iter()
                 .for_each(|(page_cache, mark)| page_cache.undo(mark));
-            ran
+            ran.map(|ran| (ran.replies, ran.change))
         }
         Order::Look => {
             let shown = |stored: Stored| Stored { kind: stored.kind.shown(), bytes: Bytes::new(), ..stored };
@@ -352,13 +356,21 @@ pub fn run(
     }
 }
 
+/// The result of an action's commands.
+struct Ran {
+    replies: Replies,
+    change: Change,
+    /// A loan has been settled, which is a write even if the key's value is unchanged.
+    has_settled: bool,
+}
+
 fn run_calls(
     mut reader: Reader,
     (head, order): (Head, &Order),
     mut stored: Option<Stored>,
     setting: Setting,
     paging: Option<Paging<'_>>,
-) -> Result<(Replies, Change), Status> {
+) -> Result<Ran, Status> {
     let keys = if let Order::All(keys) = *order { usize::from(keys) } else { 1 };
     // The limit may have been lowered since the value was stored.
     let held_bytes = stored.as_ref().map_or(0, |stored| stored.kind.length_of(&stored.bytes));
@@ -375,9 +387,10 @@ fn run_calls(
     if head.time.is_some() {
         view.conversion = Conversion::Deferred;
     }
+    let mut has_settled = false;
     while reader.left() > 0 {
         let words = Field::<Words>::read(&mut reader, "words").map_err(|_| Status::Unmet)?;
-        let call = Call::parse(words).map_err(|_| Status::Unmet)?;
+        let call = Call::decode(words).ok_or(Status::Unmet)?;
         if key.is_none() {
             key = call.keys().next().cloned();
             view.load(key.clone().ok_or(Status::Unmet)?, stored.take());
@@ -391,6 +404,7 @@ fn run_calls(
             return Err(Status::Unmet);
         }
         let reply = call.run(&mut view);
+        has_settled |= call.spec.flags.has(Flags::SETTLES) && !matches!(reply, Reply::Error(_));
         if view.over_limit() == Some(&KEYSPACE_FULL) {
             return Err(Status::Full);
         }
@@ -409,7 +423,7 @@ fn run_calls(
             return Err(Status::Unmet);
         }
         if !fits && is_alone {
-            return Ok((collector.finish(), None));
+            return Ok(Ran { replies: collector.finish(), change: None, has_settled: false });
         }
         if is_over_share || (is_cut && !is_alone && !setting.planted.is(Mutant::CutMulti)) {
             return Err(Status::TooLarge);
@@ -417,7 +431,11 @@ fn run_calls(
     }
     key.iter().for_each(|key| view.convert_if_due(key));
     let change = view.take_changes().find(|(changed, _)| Some(changed) == key.as_ref());
-    Ok((collector.finish(), change.map(|(_, stored)| reprieve.revoke(stored))))
+    Ok(Ran {
+        replies: collector.finish(),
+        change: change.map(|(_, stored)| reprieve.revoke(stored)),
+        has_settled,
+    })
 }
 
 /// Keeps a value visible to commands although its expiry has passed by the time that they use.

@@ -2,7 +2,7 @@
 
 use super::{
     AFTER_SUBCOMMAND, ALL, Database, Flags, Keys, ONE, PAIRS, Right, Spec, TWO, blocking, container, counted,
-    database, range, read, store, write,
+    database, pop, range, read, store, write,
 };
 use crate::commands::{
     algebra, bitfield, bits, dump, expiry, field_expiry, hashes, hyperloglog, keys, lists, ranges, sets,
@@ -136,16 +136,16 @@ pub(super) const HASHES: &[Spec] = &[
 
 pub(super) const LISTS: &[Spec] = &[
     blocking("blmove", 6, TWO, lists::blmove).with(Flags::MOVES),
-    blocking("blmpop", -5, counted(2), lists::blmpop).with(Flags::SHRINKS),
-    blocking("blpop", -3, range(1, -2, 1), lists::blpop).with(Flags::SHRINKS),
-    blocking("brpop", -3, range(1, -2, 1), lists::brpop).with(Flags::SHRINKS),
+    pop(blocking("blmpop", -5, counted(2), lists::blmpop)),
+    pop(blocking("blpop", -3, range(1, -2, 1), lists::blpop)),
+    pop(blocking("brpop", -3, range(1, -2, 1), lists::brpop)),
     blocking("brpoplpush", 4, TWO, lists::brpoplpush).with(Flags::MOVES),
     read("lindex", 3, ONE, lists::lindex),
     write("linsert", 5, ONE, lists::linsert),
     read("llen", 2, ONE, lists::llen),
     write("lmove", 5, TWO, lists::lmove).with(Flags::MOVES),
-    write("lmpop", -4, counted(1), lists::lmpop).with(Flags::SHRINKS),
-    write("lpop", -2, ONE, lists::lpop).with(Flags::SHRINKS),
+    pop(write("lmpop", -4, counted(1), lists::lmpop)),
+    pop(write("lpop", -2, ONE, lists::lpop)),
     read("lpos", -3, ONE, lists::lpos),
     write("lpush", -3, ONE, lists::lpush).with(Flags::LONE),
     write("lpushx", -3, ONE, lists::lpushx),
@@ -153,7 +153,7 @@ pub(super) const LISTS: &[Spec] = &[
     write("lrem", 4, ONE, lists::lrem).with(Flags::SHRINKS),
     write("lset", 4, ONE, lists::lset),
     write("ltrim", 4, ONE, lists::ltrim).with(Flags::SHRINKS),
-    write("rpop", -2, ONE, lists::rpop).with(Flags::SHRINKS),
+    pop(write("rpop", -2, ONE, lists::rpop)),
     write("rpoplpush", 3, TWO, lists::rpoplpush).with(Flags::MOVES),
     write("rpush", -3, ONE, lists::rpush).with(Flags::LONE),
     write("rpushx", -3, ONE, lists::rpushx),
@@ -180,20 +180,16 @@ pub(super) const SETS: &[Spec] = &[
 ];
 
 pub(super) const SORTED_SETS: &[Spec] = &[
-    blocking("bzmpop", -5, counted(2), sorted::bzmpop).with(Flags::SHRINKS).with(Flags::POPS_MEMBERS),
-    blocking("bzpopmax", -3, range(1, -2, 1), sorted::bzpopmax)
-        .with(Flags::SHRINKS)
-        .with(Flags::POPS_MEMBERS),
-    blocking("bzpopmin", -3, range(1, -2, 1), sorted::bzpopmin)
-        .with(Flags::SHRINKS)
-        .with(Flags::POPS_MEMBERS),
+    pop(blocking("bzmpop", -5, counted(2), sorted::bzmpop)).with(Flags::POPS_MEMBERS),
+    pop(blocking("bzpopmax", -3, range(1, -2, 1), sorted::bzpopmax)).with(Flags::POPS_MEMBERS),
+    pop(blocking("bzpopmin", -3, range(1, -2, 1), sorted::bzpopmin)).with(Flags::POPS_MEMBERS),
     write("zadd", -4, ONE, sorted::zadd),
     read("zcard", 2, ONE, sorted::zcard),
     write("zincrby", 4, ONE, sorted::zincrby),
-    write("zmpop", -4, counted(1), sorted::zmpop).with(Flags::SHRINKS),
+    pop(write("zmpop", -4, counted(1), sorted::zmpop)),
     read("zmscore", -3, ONE, sorted::zmscore),
-    write("zpopmax", -2, ONE, sorted::zpopmax).with(Flags::SHRINKS),
-    write("zpopmin", -2, ONE, sorted::zpopmin).with(Flags::SHRINKS),
+    pop(write("zpopmax", -2, ONE, sorted::zpopmax)),
+    pop(write("zpopmin", -2, ONE, sorted::zpopmin)),
     read("zrandmember", -2, ONE, sorted::zrandmember),
     read("zrank", -3, ONE, sorted::zrank),
     write("zrem", -3, ONE, sorted::zrem).with(Flags::SHRINKS),

@@ -194,6 +194,10 @@ impl Flags {
     pub const TIMES: Self = Self(1 << 27);
     /// The command waits for a sorted set, and not for a list.
     pub const POPS_MEMBERS: Self = Self(1 << 23);
+    /// The command takes elements from a list or a sorted set, and only its reply has them.
+    pub const POPS: Self = Self(1 << 18);
+    /// The command settles a loan, and is the only one that changes a register beside a key that it leaves unchanged.
+    pub const SETTLES: Self = Self(1 << 19);
     /// The command runs a script, which may name no key.
     pub const SCRIPT: Self = Self(1 << 8);
     /// The command can be sent as a native get.
@@ -332,6 +336,11 @@ const fn blocking(name: &'static str, arity: i8, keys: Keys, handler: Handler) -
     write(name, arity, keys, handler).with(Flags::BLOCKING)
 }
 
+/// Marks a command that pops. It is accepted on a full disk.
+const fn pop(spec: Spec) -> Spec {
+    spec.with(Flags::POPS).with(Flags::SHRINKS)
+}
+
 const fn range(first: u8, last: i8, step: u8) -> Keys {
     Keys::Range { first, last, step }
 }
@@ -345,6 +354,10 @@ const TWO: Keys = range(1, 2, 1);
 const ALL: Keys = range(1, -1, 1);
 const PAIRS: Keys = range(1, -1, 2);
 const AFTER_SUBCOMMAND: Keys = range(2, 2, 1);
+
+/// The command by which nodes settle a [loan](crate::loans). It is in no group, so clients cannot name it.
+pub(crate) static SETTLE: Spec =
+    write("settle", 3, ONE, crate::loans::settle).with(Flags::SHRINKS).with(Flags::SETTLES);
 
 const GROUPS: &[(&str, &[Spec])] = &[
     ("string", data::STRINGS),

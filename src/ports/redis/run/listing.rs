@@ -6,6 +6,9 @@
 //! ```
 //! A key that exists during the whole task is met once. Keys that come or go meanwhile may or may not be. A flush whose
 //! deletes have failed says so only after their deadline, since a late delete would drop what its client writes next.
+//!
+//! A flush cancels the database's [loans](gtstore_values::loans) before it deletes the keys, so that no element comes
+//! back meanwhile. It does so again afterwards, for the pops that have run in between.
 
 use super::ask::{Answer, Ask, What, client_name};
 use super::errors::{FLUSH_UNKNOWN, UNEXPECTED, partly_done, refusal};
@@ -15,13 +18,15 @@ use crate::limits::{REDIS_LATE_DELETE_MS, SCAN_PAGES_MAX};
 use bytes::Bytes;
 use gtstore_protocol::limits::{REDIS_BATCH_STEPS, REDIS_REPLY_BYTES_MAX, SCAN_KEYS_MAX};
 use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{Key, SectorId};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{DataResult, Rejection};
 use gtstore_protocol::wire::local::{Flushed, KeyPage, ListedKey};
-use gtstore_protocol::wire::peer::Position;
+use gtstore_protocol::wire::peer::{Address, Position};
 use gtstore_values::commands::scan::Scan;
 use gtstore_values::commands::{Kind, Lack, glob, reply_too_large};
+use gtstore_values::loans::{Verdict, parse_key};
 use gtstore_values::reply::Reply;
 use gtstore_values::single_key::Head;
 use gtstore_values::table::Database as Whole;
@@ -49,6 +54,15 @@ pub(super) struct Listing {
     /// For a flush: how many keys were listed in earlier databases. `None` once the manager has declined to replace
     /// this one.
     listed_before: Option<usize>,
+    pass: Pass,
+}
+
+/// What the pages list. Only a flush lists anything but keys.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Pass {
+    EarlierLoans,
+    Keys,
+    LaterLoans,
 }
 
 #[derive(Debug)]
@@ -119,7 +133,7 @@ impl Task for Listing {
             Stage::Deleting => {}
             Stage::Failing(reason) => return Err(partly_done(reason)),
             Stage::Replacing => match answers.pop() {
-                Some(Answer::Flushed(Flushed::Replaced)) => self.next = None,
+                Some(Answer::Flushed(Flushed::Replaced)) => (self.next, self.pass) = (None, Pass::LaterLoans),
                 Some(Answer::Flushed(Flushed::Declined)) => {
                     (self.next, self.listed_before) = (Some(Position::default()), None);
                 }
@@ -174,6 +188,7 @@ impl Listing {
             names: Vec::new(),
             bytes: 0,
             listed_before: Some(0),
+            pass: Pass::Keys,
         }
     }
 
@@ -190,8 +205,15 @@ impl Listing {
                     self.database.keyspace()
                 )));
             }
-            Goal::Keys(_) | Goal::Size | Goal::Flush { .. } => Position::default(),
+            Goal::Flush { .. } => return Ok(self.begin_pass(Pass::EarlierLoans, cx)),
+            Goal::Keys(_) | Goal::Size => Position::default(),
         }))
+    }
+
+    /// Begins a pass of a flush. Where there can be no loans, only the keys are listed.
+    fn begin_pass(&mut self, pass: Pass, cx: &TaskContext<'_>) -> Next {
+        self.pass = if may_have_loans(cx) { pass } else { Pass::Keys };
+        self.ask_page(Position::default())
     }
 
     fn ask_page(&mut self, from: Position) -> Next {
@@ -201,12 +223,19 @@ impl Listing {
             Goal::Keys(_) | Goal::Size | Goal::Flush { .. } => SCAN_KEYS_MAX,
         };
         let prefix = self.goal.pattern().map(|it| it.slice_ref(glob::plain_prefix(it))).unwrap_or_default();
+        let prefix = if self.pass == Pass::Keys { prefix } else { Bytes::from_static(Address::LOAN_PREFIX) };
         let what = What::Scan { from, prefix, count, with_expired: matches!(self.goal, Goal::Flush { .. }) };
         self.stage = Stage::Paging;
         Next::Ask(vec![Ask { database: self.database.clone(), key: Key::new(), what }])
     }
 
     fn take_page(&mut self, page: KeyPage, cx: &TaskContext<'_>) -> Result<Next, Reply> {
+        if self.pass != Pass::Keys {
+            (self.next, self.stage) = (page.next, Stage::Deleting);
+            return Ok(Next::Ask(
+                page.keys.iter().filter_map(|it| cancel_loan(&self.database, &it.key)).collect(),
+            ));
+        }
         (self.next, self.listed) = (page.next, self.listed + page.keys.len());
         self.pages_left = self.pages_left.saturating_sub(1);
         if !matches!(self.goal, Goal::Flush { .. }) {
@@ -306,9 +335,13 @@ impl Listing {
                 self.goal = Goal::Random { has_wrapped: true };
                 return self.ask_page(Position::default());
             }
+            Goal::Flush { .. } if self.pass == Pass::EarlierLoans => return self.begin_pass(Pass::Keys, cx),
+            Goal::Flush { .. } if self.pass == Pass::Keys && may_have_loans(cx) => {
+                return self.begin_pass(Pass::LaterLoans, cx);
+            }
             Goal::Flush { is_all: true } if let Some(database) = self.next_database(cx) => {
                 (self.database, self.listed_before) = (database, Some(self.listed));
-                return self.ask_page(Position::default());
+                return self.begin_pass(Pass::EarlierLoans, cx);
             }
             Goal::Flush { .. } => Reply::OK,
         })
@@ -320,6 +353,22 @@ impl Listing {
         let mut higher = (number + 1..DATABASES).map(Database::Numbered);
         higher.find(|database| cx.settings(database).is_some() && !cx.local.is_eventual(database))
     }
+}
+
+/// Whether the cluster may have loans. A keyspace that no longer returns its pops may still have some.
+fn may_have_loans(cx: &TaskContext<'_>) -> bool {
+    cx.local.table.is_some_and(|table| table.level >= Level::TWELVE)
+        && !cx.local.node.is_planted(Mutant::FlushPastLoans)
+}
+
+/// The request that deletes the loan with this internal key.
+fn cancel_loan(database: &Database, name: &Key) -> Option<Ask> {
+    let (key, slot) = parse_key(name).map(|(key, slot)| (name.slice_ref(key), slot))?;
+    Some(Ask::single_key(
+        database,
+        &key,
+        Head::default().run_all(&[Verdict::CANCEL.call(key.clone(), slot)], 1),
+    ))
 }
 
 /// The kind of a key that was read; `None` if the key is missing.

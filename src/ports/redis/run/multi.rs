@@ -206,8 +206,11 @@ fn pieces(call: &Call, value_bytes_max: usize) -> Option<Vec<(Key, Call)>> {
         _ if rest.len() % 2 == 0 && rest.iter().all(|word| word.len() <= value_bytes_max) => 2,
         _ => return None,
     };
-    let piece =
-        |words: &[Key]| Call { spec: call.spec, args: [name].into_iter().chain(words).cloned().collect() };
+    let piece = |words: &[Key]| Call {
+        spec: call.spec,
+        args: [name].into_iter().chain(words).cloned().collect(),
+        loan: None,
+    };
     Some(rest.chunks(width).map(|words| (words[0].clone(), piece(words))).collect())
 }
 

@@ -162,13 +162,14 @@ impl<'a> Trial<'a> {
         }
         for (key, bytes) in page_cache.into_changes() {
             let Some((name, used)) =
-                PageName::of(&key).and_then(|it| Some((it, notes.used.get_mut(it.owner)?)))
+                PageName::of_page_or_loan(&key).and_then(|it| Some((it, notes.used.get_mut(it.owner)?)))
             else {
                 continue;
             };
             // Skip the changed pages of a collection that was deleted or replaced. Background cleanup removes its
             // pages.
-            if used.change.iter().flatten().any(|it| collection_id(it.kind, &it.bytes) == Some(name.id)) {
+            let is_needed = |it: &Stored| collection_id(it.kind, &it.bytes) == Some(name.id);
+            if name.is_of_loans() || used.change.iter().flatten().any(is_needed) {
                 used.pages.push(PageCopy { key, bytes });
             }
         }

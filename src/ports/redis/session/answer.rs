@@ -4,6 +4,7 @@ use super::access;
 use super::activity::Shown;
 use super::blocked;
 use super::commands;
+use super::loans;
 use super::noting;
 use super::pipeline::PendingJob;
 use super::pubsub;
@@ -18,6 +19,7 @@ use gtstore_values::call::Call;
 use gtstore_values::commands::reply_too_large;
 use gtstore_values::reply::{Fate, Reply};
 use gtstore_values::runs::Commands;
+use smallvec::SmallVec;
 
 /// Handles the jobs that are finished. If a job has commands left, they are submitted again, unless the client is far
 /// behind with reading.
@@ -26,6 +28,7 @@ pub(super) fn land_all(cx: &mut Context<'_>) {
         while let Some((pending, outcome)) = cx.session.pipeline.pop() {
             cx.shared.keys_in_flight -= pending.reach.keys();
             land(cx, pending, outcome);
+            loans::note_written(cx);
         }
         if cx.session.parked.take_if(|_| cx.session.stage.drops_requests() || cx.session.is_let_go).is_none()
         {
@@ -76,6 +79,9 @@ fn land(cx: &mut Context<'_>, pending: PendingJob<Then>, outcome: Outcome) {
         Then::Blocked => {}
         Then::Answer | Then::Rest | Then::Watch | Then::Learn(_) => refusals::note(cx, command.0, &reply),
     }
+    if matches!(then, Then::Exec(_) | Then::Blocked) {
+        loans::land_all(cx, &reply, matches!(then, Then::Exec(_)));
+    }
     cx.session.has_failed_watch |= matches!((&then, &reply), (Then::Watch, Reply::Error(_)));
     let reply = match (then, reply) {
         (Then::Exec(own), Reply::Array(replies)) => {
@@ -122,14 +128,16 @@ fn land_commands(
     if cx.shared.activity.sampler.may_pick(took_us) {
         noting::offer_commands(cx, took_us, &commands, &replies);
     }
-    let mut refused = Vec::new();
+    let (mut refused, mut popped) = (Vec::new(), SmallVec::<[Reply; 1]>::new());
     let named = replies.map_while(|reply| {
+        popped.extend(commands.first_has_loan().then(|| reply.clone()));
         if let Some(refusal) = Refused::of("", &reply) {
             refused.extend(commands.first_call().map(|call| refusal.about(&call)));
         }
         Some((commands.pop()?, reply))
     });
     answer_all(cx, took_us, named);
+    popped.iter().for_each(|reply| loans::land(cx, reply));
     refused.into_iter().for_each(|refused| refused.count(cx));
     if commands.is_empty() {
         return cx.shared.recycle(commands);

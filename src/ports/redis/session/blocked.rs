@@ -9,6 +9,7 @@
 //! starts nothing else meanwhile. Each step is a job of its own, so that none begins for a client that is gone.
 
 use super::access;
+use super::loans;
 use super::pipeline::{Reach, weight};
 use super::pubsub;
 use super::refusals::Refused;
@@ -219,7 +220,8 @@ pub(super) fn resume(cx: &mut Context<'_>) -> Option<(&'static str, Reply)> {
 
 /// When the session's blocked command takes its next step, if nothing wakes it.
 pub(super) fn due(cx: &Context<'_>) -> Option<Instant> {
-    let blocked = cx.session.blocked.as_ref().filter(|_| cx.session.pipeline.is_empty())?;
+    let is_idle = cx.session.pipeline.is_empty();
+    let blocked = cx.session.blocked.as_ref().filter(|it| is_idle && !loans::holds_back(cx, &it.call))?;
     let (pause, writes) = (cx.shared.pause, blocked.call.spec.flags.has(Flags::WRITE));
     let due = blocked.due.max(if writes { pause.writes } else { pause.all });
     Some(if blocked.step == Step::Poll { due.min(blocked.until) } else { due })
@@ -299,16 +301,17 @@ fn start(cx: &mut Context<'_>) {
         enter(cx);
     }
     let Some(blocked) = &mut cx.session.blocked else { return };
-    let (database, call) = (cx.session.choices.database.clone(), blocked.call.clone());
-    let command = (call.spec.name, call.args.len());
+    let (database, mut call) = (cx.session.choices.database.clone(), blocked.call.clone());
+    let (command, id) = ((call.spec.name, call.args.len()), blocked.id);
+    blocked.is_woken = false;
     let job = match blocked.step {
         Step::Anchor => Job::Look(database, call.anchor().unwrap_or(call)),
         Step::Look | Step::Poll | Step::Check => Job::Look(database, call),
         step @ (Step::Try | Step::Pop | Step::ForcedPop) => {
-            Job::Pop(database, call, Waiter { id: blocked.id, has_turn: step != Step::Try })
+            loans::lend(cx, &mut call, (None, 0));
+            Job::Pop(database, call, Waiter { id, has_turn: step != Step::Try })
         }
     };
-    blocked.is_woken = false;
     submit(cx, job, (Reach::ALL, (command, 0)), Then::Blocked);
 }
 

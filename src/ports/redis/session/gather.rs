@@ -5,6 +5,7 @@
 
 use super::access;
 use super::host::Order;
+use super::loans;
 use super::pipeline::Reach;
 use super::redirect;
 use super::scripts;
@@ -80,9 +81,10 @@ pub(super) fn start_all(cx: &mut Context<'_>) {
 
 /// Submits a command as a job, together with the following commands on the same hash slots, which would have to wait
 /// for it anyway.
-pub(super) fn start_with(cx: &mut Context<'_>, call: &Call, reach: Reach) {
+pub(super) fn start_with(cx: &mut Context<'_>, mut call: Call, reach: Reach) {
     let mut commands = cx.shared.spare_commands();
-    commands.push(call);
+    loans::lend(cx, &mut call, (None, 0));
+    commands.push(&call);
     let reach = match reach {
         Reach::Slots(slots, _) => {
             extend(cx, &mut commands, Some(&slots));
@@ -134,6 +136,7 @@ fn extend(cx: &mut Context<'_>, commands: &mut Commands, slots: Option<&[u16]>) 
             {
                 begin(cx, &call);
                 scripts::bind(cx, &cx.session.choices.database, &mut call, script);
+                loans::lend(cx, &mut call, (None, 0));
                 commands.push(&call);
             }
             other => {
@@ -150,6 +153,7 @@ fn may_join(cx: &Context<'_>, call: &Call, slots: Option<&[u16]>) -> bool {
     let (session, caller) = (&*cx.session, cx.session.caller.as_deref());
     takes(cx, call)
         && !redirect::is_moved(cx, call)
+        && !loans::holds_back(cx, call)
         && tracking::is_ready(cx, call)
         && slots.is_none_or(|slots| !call.reaches() && call.keys().all(|key| slots.contains(&hash_slot(key))))
         && caller.is_none_or(|caller| caller.wait(cx.now.mono).is_none())

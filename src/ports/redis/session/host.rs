@@ -4,7 +4,7 @@ use core::net::SocketAddr;
 use gtstore_node::{Isolation, RedisPorts};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table};
-use gtstore_protocol::types::{Key, KeyspaceId, NodeId, Now, Shard};
+use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
 use gtstore_values::events::Classes;
 
 /// The sessions' configuration.
@@ -79,6 +79,9 @@ pub trait Host {
 
     /// Why the node is cut off from its cluster, if it is.
     fn isolation(&self) -> Option<Isolation>;
+
+    /// When another node has last failed, if one is silent now. An orderly stop is no failure.
+    fn last_failure_of_peer(&self, now: Instant) -> Option<Instant>;
 
     /// The owner that should lead a shard, if any owner is healthy.
     fn leader(&self, shard: Shard) -> Option<NodeId>;

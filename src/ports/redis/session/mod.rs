@@ -16,6 +16,7 @@
 //! | `access` | what a command needs of its caller; logins |
 //! | `pipeline` | jobs in flight: which may overlap, and the order of their replies |
 //! | `blocked` | a blocking command, until it has an element |
+//! | `loans` | a popped element, until the client has it |
 //! | `redirect` | which commands of cluster clients get MOVED |
 //! | `sentinel` | the master that Sentinel's clients are given, and its changes |
 //! | `addresses` | where clients reach the other nodes |
@@ -37,6 +38,7 @@ mod blocked;
 mod commands;
 mod gather;
 mod host;
+mod loans;
 mod multi;
 mod noting;
 mod pipeline;
@@ -57,6 +59,7 @@ pub use host::{Host, Options, Order, SentinelOptions};
 
 use super::resp::{Fault, encode};
 use super::run::{Database, Done, Job, JobId};
+use super::settle::Settlement;
 use crate::limits::{REDIS_HELD_BYTES_MAX, REDIS_SPARED_BYTES};
 use bytes::BytesMut;
 use core::net::SocketAddr;
@@ -128,7 +131,7 @@ impl Sessions {
 
     /// Plants a bug for the simulator.
     pub(crate) fn plant(&mut self, planted: Planted) {
-        self.shared.tracker.planted = planted;
+        (self.shared.tracker.planted, self.shared.lender.planted) = (planted, planted);
     }
 
     /// A client at `peer` has connected to `local`. Without a `caller` it may do everything.
@@ -203,7 +206,10 @@ impl Sessions {
 
     /// Takes bytes that have arrived on a connection.
     pub fn receive(&mut self, conn: ConnId, bytes: BytesMut) {
-        self.update(conn, |session| session.decoder.extend(bytes));
+        self.update(conn, |session| {
+            session.decoder.extend(bytes);
+            session.loans.on_input();
+        });
     }
 
     /// Lets all clients go, because they may have gone on at another node. There, a late command would undo their newer
@@ -221,7 +227,10 @@ impl Sessions {
 
     /// A client sends no more. The requests that have arrived are still served.
     pub fn end_input(&mut self, conn: ConnId) {
-        self.update(conn, |session| session.has_hung_up = true);
+        self.update(conn, |session| {
+            session.has_hung_up = true;
+            loans::on_end_of_input(session);
+        });
     }
 
     /// Takes the messages that queue blocked commands at their keys' leaders. They must be sent before the jobs of the
@@ -329,6 +338,47 @@ impl Sessions {
         self.shared.jobs.drain(..)
     }
 
+    /// Finds out which replies with popped elements have reached their clients. `unacknowledged` says how many bytes of
+    /// a connection's replies the client's machine has not acknowledged, or `None` if the connection is gone. Call this
+    /// before each [`flush`](Self::flush).
+    pub fn check_deliveries(
+        &mut self,
+        now: Instant,
+        mut unacknowledged: impl FnMut(ConnId) -> Option<usize>,
+    ) {
+        while let Some(conn) = self.shared.lender.unchecked.pop() {
+            if let Some(session) = self.sessions.get_mut(&conn) {
+                self.shared.lender.on_check(session, unacknowledged(conn), now);
+                self.shared.wake(session);
+            }
+        }
+    }
+
+    /// Gives out the verdicts on loans. Returns whether a pop has started since the last call.
+    #[inline]
+    pub(super) fn take_settlements(&mut self, take: impl FnMut(Settlement)) -> bool {
+        self.shared.lender.settlements.drain(..).for_each(take);
+        std::mem::take(&mut self.shared.lender.has_popped)
+    }
+
+    /// Whether a session has a loan on which it has not reached a verdict.
+    pub(super) fn has_loans(&self) -> bool {
+        self.shared.lender.borrowers > 0
+    }
+
+    /// Holds pops back while the node is about to stop, so that no new loans arise.
+    #[inline]
+    pub(super) fn wind_down(&mut self, is_winding_down: bool) {
+        if std::mem::replace(&mut self.shared.lender.is_winding_down, is_winding_down) != is_winding_down {
+            self.sessions.values_mut().for_each(|session| self.shared.wake(session));
+        }
+    }
+
+    /// Counts elements that this node has had returned to a keyspace.
+    pub(super) fn count_returned(&mut self, keyspace: &str, elements: u64) {
+        self.shared.activity.metrics.count_returned(keyspace, elements);
+    }
+
     /// Ends the turn. `send` takes a connection's replies, and returns how far behind the client is with reading.
     /// A session that is backed up starts nothing until it has [`drained`](Self::drained).
     pub fn flush(&mut self, mut send: impl FnMut(ConnId, &mut Writer, ConnAction) -> Unsent) {
@@ -341,6 +391,7 @@ impl Sessions {
             let action = match session.stage {
                 Stage::Open if session.wants_bytes() => ConnAction::Read,
                 Stage::Open => ConnAction::Wait,
+                Stage::Ended if session.loans.await_delivery() => ConnAction::Wait,
                 Stage::Ended => ConnAction::End,
                 Stage::Dismissed => ConnAction::Dismiss,
                 Stage::Killed => ConnAction::Close,
@@ -352,6 +403,7 @@ impl Sessions {
             let is_kept = is_held || (session.corked_until.is_some() && session.stage == Stage::Open);
             let replies = if is_kept { &mut Writer::default() } else { &mut session.out };
             let (added, Unsent { bytes, is_backed_up }) = (replies.len(), send(conn, replies, action));
+            session.loans.given_bytes += if action == ConnAction::Close { 0 } else { added as u64 };
             let is_over = session.stage != Stage::Open;
             if session.subscriber.overflows(added, bytes, session.out.len(), self.shared.budget) && !is_over {
                 log::warn!(
@@ -365,8 +417,9 @@ impl Sessions {
             if std::mem::replace(&mut session.is_backed_up, is_backed_up) != is_backed_up || has_more {
                 self.shared.wake(session);
             }
-            // A closed session stays until its jobs have ended, so that they count against the caps.
-            if is_over && session.pipeline.is_empty() {
+            // A closed session stays until its jobs have ended, so that they count against the caps, and until its
+            // loans are settled.
+            if is_over && session.pipeline.is_empty() && session.loans.is_empty() {
                 self.remove(conn);
             }
         }
@@ -434,7 +487,8 @@ impl Sessions {
         let held_max = self.shared.budget.cap(2 * REDIS_HELD_BYTES_MAX).min(REDIS_HELD_BYTES_MAX);
         let (is_crowded, is_packed) = (self.held_bytes > held_max, self.held_bytes > 2 * held_max);
         let mut cx = Context { now, host, session, others: &mut self.sessions, shared: &mut self.shared };
-        let wake_at = serve::serve(&mut cx).into_iter().chain(cx.session.cork(now.mono)).min();
+        let wake_at = serve::serve(&mut cx).into_iter().chain(cx.session.cork(now.mono));
+        let wake_at = wake_at.chain(loans::tend(&mut cx)).min();
         let held = cx.session.held();
         let holds_much =
             held > 4 * FRAME_BYTES_FREE || (is_packed && cx.session.decoder.held() > REDIS_SPARED_BYTES);

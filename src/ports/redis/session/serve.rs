@@ -8,6 +8,7 @@ use super::answer::{add_own_replies, answer, answer_all, land_all, observe};
 use super::blocked;
 use super::commands;
 use super::gather;
+use super::loans;
 use super::multi::{Multi, Queue};
 use super::pipeline::{Reach, weight};
 use super::pubsub;
@@ -161,6 +162,9 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     if now < paused_until && !call.spec.flags.has(Flags::UNPAUSES) {
         return Err((Request::Call(call), Some(paused_until)));
     }
+    if loans::holds_back(cx, &call) {
+        return Err((Request::Call(call), None));
+    }
     if redirect::is_moved(cx, &call) {
         if !cx.session.pipeline.is_empty() {
             return Err((Request::Call(call), None));
@@ -192,7 +196,7 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     match timeout_ms {
         _ if !is_job => start_own(cx, call, is_refused),
         Some(ms) => blocked::begin(cx, call, ms),
-        None if gather::takes(cx, &call) => gather::start_with(cx, &call, reach),
+        None if gather::takes(cx, &call) => gather::start_with(cx, call, reach),
         None if let Some(reply) = read_own_copy(cx, &call) => {
             observe(cx, 0, (call.spec.name, call.args.len()), &reply);
             answer_all(cx, 0, std::iter::once((call.spec.name, reply)));
@@ -324,6 +328,9 @@ fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
     }
     if calls.is_empty() && watched.is_empty() {
         return Some(add_own_replies(cx, Vec::new(), own));
+    }
+    for (position, DatabaseCall { database, call }) in calls.iter_mut().enumerate() {
+        loans::lend(cx, call, (Some(database), position));
     }
     cx.session.exec_key = calls.iter().find_map(|it| it.call.keys().next().cloned());
     submit(cx, Job::Exec(calls, watched), (Reach::ALL, (about(call).0, bytes)), Then::Exec(own));

@@ -3,6 +3,7 @@
 use super::activity::Activity;
 use super::blocked::{Blocked, Waiters};
 use super::host::{Host, Options};
+use super::loans::{Lender, Loans};
 use super::multi::Multi;
 use super::pipeline::{Pipeline, weight};
 use super::pubsub::{self, Hub, Subscriber};
@@ -54,6 +55,7 @@ pub(super) struct Shared {
     pub(super) tracker: Tracker,
     pub(super) pause: Pause,
     pub(super) waiters: Waiters,
+    pub(super) lender: Lender,
     /// INFO's cached lines about large databases, and until when they are valid.
     pub(super) key_counts: (Instant, Vec<String>),
     /// The number of keys in flight, summed over the jobs of all sessions.
@@ -144,6 +146,7 @@ pub(super) struct Session {
     /// How many of the next blocking pops wait briefly for a wakeup before they read their keys.
     pub(super) delayed_looks: u8,
     pub(super) follower: Option<Box<Follower>>,
+    pub(super) loans: Loans,
     pub(super) pipeline: Pipeline<Then>,
     /// The unexecuted commands of the oldest job, which wait until the client has read its earlier replies.
     pub(super) parked: Option<(JobId, Box<Commands>)>,
@@ -236,6 +239,7 @@ impl Shared {
     pub(super) fn new(options: Options, now: Instant) -> Self {
         Self {
             waiters: Waiters::new(options.run_id),
+            lender: Lender::new(options.run_id),
             options,
             started: now,
             last_id: 0,
@@ -334,6 +338,7 @@ impl Session {
             expects_wait: false,
             delayed_looks: 0,
             follower: None,
+            loans: Loans::default(),
             pipeline: Pipeline::default(),
             parked: None,
             out: Writer::default(),

@@ -4,6 +4,7 @@
 mod batches;
 mod cuts;
 mod lapses;
+mod loans;
 mod sentinel;
 mod sentinel_clients;
 mod stage;

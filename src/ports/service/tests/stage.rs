@@ -37,10 +37,13 @@ pub(super) struct Stage {
     ports: BTreeMap<u32, Ports>,
     /// What Redis clients have received, and no test has taken.
     received: BTreeMap<ConnId, Vec<u8>>,
-    /// The Redis connections that their nodes have ended.
+    /// The Redis connections that their nodes have ended, or that are reset.
     pub(super) ended: BTreeSet<ConnId>,
+    /// The Redis clients that take no replies, each with the bytes that are on their way to it.
+    pub(super) stalled: BTreeMap<ConnId, Vec<u8>>,
     /// The last id that was given to a connection or a service. It begins above the cluster's own connections.
     last_id: u64,
+    planted: Planted,
 }
 
 struct Ports {
@@ -64,8 +67,18 @@ impl Stage {
                 table.keyspaces.get_mut(&KeyspaceId::FIRST_STRONG).unwrap().name = "redis-0".to_owned();
             });
         cluster.repairs = true;
-        let (sent, ports, received, ended) = Default::default();
-        let mut stage = Self { cluster, http_room: 1 << 30, sent, ports, received, ended, last_id: 1000 };
+        let (sent, ports, received, ended, stalled) = Default::default();
+        let mut stage = Self {
+            cluster,
+            http_room: 1 << 30,
+            sent,
+            ports,
+            received,
+            ended,
+            stalled,
+            last_id: 1000,
+            planted,
+        };
         (1..=nodes).for_each(|id| stage.open_ports(id));
         stage
     }
@@ -140,6 +153,17 @@ impl Stage {
         Vec::from_iter(text.lines().filter(|line| !line.starts_with('$') || *line == "$-1")).join(" ")
     }
 
+    /// Lets a client that was [stalled](Self::stalled) get its replies.
+    pub(super) fn catch_up(&mut self, client: Client) {
+        self.received.entry(client.conn).or_default().extend(self.stalled.remove(&client.conn).unwrap());
+    }
+
+    /// Closes a client's side of its Redis connection, and resets the connection if `is_gone`.
+    pub(super) fn hang_up(&mut self, client: Client, is_gone: bool) {
+        self.raise(client.node, NetEvent::Redis { conn: client.conn, event: RedisEvent::Ended });
+        self.ended.extend(is_gone.then_some(client.conn));
+    }
+
     /// Whether the node has closed a Redis connection.
     pub(super) fn is_closed(&self, client: Client) -> bool {
         self.ended.contains(&client.conn)
@@ -203,7 +227,8 @@ impl Stage {
         let runner = run::Options { id: ClientId(unique << 64), durability, placement: Placement::default() };
         let usage = Usage { cpu_us: || 0, resident_bytes: || 0 };
         let port = Port::new(Sessions::new(sessions, now), run::Runner::new(runner), usage);
-        let service = service(ClientId((unique - 1) << 64), Some(port));
+        let mut service = service(ClientId((unique - 1) << 64), Some(port));
+        service.redis.iter_mut().for_each(|port| port.sessions.plant(self.planted));
         self.ports.insert(id, Ports { service, events: Vec::new(), last_turn: now });
         self.cluster.host(id).for_ports = Some(Vec::new());
     }
@@ -243,9 +268,13 @@ impl Stage {
         }
         self.call(id, Service::end_turn);
         let service = &mut self.ports.get_mut(&id).unwrap().service;
-        service.flush(|conn, replies, flow| {
-            self.ended.extend((flow == session::ConnAction::End).then_some(conn));
-            self.received.entry(conn).or_default().extend(std::mem::take(replies).into_bytes());
+        let unacknowledged = |conn| self.stalled.get(&conn).map_or(0, Vec::len);
+        service
+            .check_deliveries(now.mono, |conn| (!self.ended.contains(&conn)).then(|| unacknowledged(conn)));
+        service.flush(|conn, replies, action| {
+            self.ended.extend((action == session::ConnAction::End).then_some(conn));
+            let bytes = self.stalled.get_mut(&conn).unwrap_or_else(|| self.received.entry(conn).or_default());
+            bytes.extend(std::mem::take(replies).into_bytes());
             Unsent::default()
         });
         service.check_invariants().unwrap();

@@ -94,6 +94,9 @@ pub struct Heartbeat {
     /// Whether a cut keeps the node from the majority of some strong shard that it owns, so that other owners should
     /// lead. It is never set below level 12.
     pub is_apart: bool,
+    /// Whether the node is about to stop in order, so that its silence will be no failure. It is never set below level
+    /// 12.
+    pub is_stopping: bool,
 }
 
 /// A request from one node to another.

@@ -25,6 +25,8 @@ impl Address {
     /// The prefix of the internal keys that store the decisions of transactions and the lists of prepared ones. It is
     /// not valid UTF-8, so no text key has it.
     pub const PREFIX: &'static [u8] = b"\xff\xfe\0tx";
+    /// The prefix of the internal keys that keep popped elements until their clients have them.
+    pub const LOAN_PREFIX: &'static [u8] = b"\xff\xfe\0txl{";
     const DIRECTORY: &'static [u8] = b"\xff\xfe\0tx-prepared";
 
     /// The address of a transaction's record: the internal key that stores whether it has committed.

@@ -8,7 +8,7 @@ use gtstore_protocol::limits::{SCAN_KEYS_MAX, SCAN_LOOKED_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table, hash_slot, sector_of_slot, tag_of};
 use gtstore_protocol::types::{Epoch, Key, KeyspaceId, SectorId, Shard, WallMs};
-use gtstore_protocol::wire::peer::{CopyPage, KeyCopy, Position, Refusal, Scan};
+use gtstore_protocol::wire::peer::{Address, CopyPage, KeyCopy, Position, Refusal, Scan};
 use gtstore_values::register::{is_pinned, is_reserved};
 
 /// An upper bound, in practice, on the number of keys in one sector that have the same 32-bit hash.
@@ -64,6 +64,11 @@ impl Lister {
             return Err(Refusal::Stale(table.epoch));
         }
         let mut filling = Filling::new(scan, with_dead, env);
+        // Only a flush asks for expired keys, so a client's pattern never lists loans.
+        if scan.with_expired && prefix == Address::LOAN_PREFIX {
+            filling.add_loans(&table, env);
+            return Ok(filling.page);
+        }
         let (mut search, copies) = (Search::new(prefix, filling.count), table.copies_of(scan.keyspace));
         for sector in table.sector_ids().skip(scan.from.sector.0.into()) {
             let (shard, engine) = ((scan.keyspace, sector), &env.replica.engine);
@@ -178,12 +183,30 @@ impl Filling {
     /// Adds the keys of multi-key proposals that are logged here but not applied. They may have been chosen, so only a
     /// read can decide whether these keys exist.
     fn add_unmerged(&mut self, table: &Table, prefix: &[u8], env: &Env) {
+        let keys = env.replica.frames.unmerged(self.scan.keyspace).map(|entry| entry.key);
+        self.add_unsure(table, keys.filter(|&key| key.starts_with(prefix) && !is_reserved(key)));
+    }
+
+    /// Fills the page with the keyspace's loans, and with those that may be chosen.
+    fn add_loans(&mut self, table: &Table, env: &Env) {
+        let (keyspace, engine) = (self.scan.keyspace, &env.replica.engine);
+        let doubted = owned((keyspace, self.scan.from.sector), env)
+            .filter(|&shard| env.replica.withholds(shard) || engine.votes(shard).is_learner);
+        self.page.doubted.extend(doubted.map(|shard| shard.1));
+        let stored = engine.loans(Some(&(keyspace, Box::default()))).take_while(|name| name.0 == keyspace);
+        let unmerged = env.replica.frames.unmerged(keyspace).map(|entry| entry.key);
+        let unmerged = unmerged.filter(|key| key.starts_with(Address::LOAN_PREFIX));
+        self.add_unsure(table, stored.map(|name| &name.1[..]).chain(unmerged));
+    }
+
+    /// Adds those of these keys that belong on the page, as keys that may exist. The page ends earlier if they are too
+    /// many.
+    fn add_unsure<'k>(&mut self, table: &Table, keys: impl Iterator<Item = &'k [u8]>) {
         let position = |key: &[u8]| Position { sector: table.sector_of(key), tag: tag_of(key) };
         let Self { scan, page, .. } = self;
-        let keys = env.replica.frames.unmerged(scan.keyspace).map(|entry| entry.key).filter(|&key| {
+        let keys = keys.filter(|&key| {
             let at = position(key);
-            let is_on_page = scan.from <= at && page.next.is_none_or(|next| at < next);
-            is_on_page && key.starts_with(prefix) && !is_reserved(key)
+            scan.from <= at && page.next.is_none_or(|next| at < next)
         });
         page.keys.extend(keys.map(|key| KeyCopy {
             key: Key::copy_from_slice(key),

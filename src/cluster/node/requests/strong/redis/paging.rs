@@ -14,6 +14,7 @@ use crate::requests::strong::jobs::leader::Leader;
 use bytes::Bytes;
 use gtstore_engine::HashedKey;
 use gtstore_protocol::types::{Key, KeyspaceId, Shard, Term};
+use gtstore_protocol::wire::peer::Address;
 use gtstore_values::events::{Event, Journal};
 use gtstore_values::mirror::Memory;
 use gtstore_values::pages::{Page, PageCache, Pages};
@@ -161,8 +162,10 @@ impl Leader {
             self.flights[flight].events.extend(changes.events);
         }
         for ChangedPage { shard, key, page } in changes.pages {
-            self.leads.of(shard, env).dead.orphans.note_page();
-            self.journal.note(shard, &key, env.now());
+            if !key.starts_with(Address::LOAN_PREFIX) {
+                self.leads.of(shard, env).dead.orphans.note_page();
+                self.journal.note(shard, &key, env.now());
+            }
             let cell = self.cells.of(HashedKey::new(shard, &key), &key);
             self.open(cell, flight, Register::page(page, rules), true);
         }

@@ -1,0 +1,84 @@
+//! What a node does for loans (`docs/design/loans.md`): it tells the Redis port of those in its own copies and of its
+//! peers' failures, and puts off its stop until they are settled.
+
+use super::Node;
+use crate::limits::{STOP_FOR_OTHER_LOANS_MS, STOP_FOR_OWN_LOANS_MS};
+use crate::replica::ballot_of;
+use gtstore_engine::LoanName;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Level;
+use gtstore_protocol::types::{Ballot, Health, Instant};
+
+/// The time between the wish to stop and the stop. A stopping node serves no request, so it could settle no loan.
+#[derive(Debug, Default)]
+pub(super) struct WindingDown {
+    /// When the node was told to stop; `None` before that, and once it is stopping.
+    since: Option<Instant>,
+    /// Whether the peers have been told of the stop.
+    pub(super) is_announced: bool,
+    /// Whether the Redis port has loans to settle.
+    pub(super) is_lending: bool,
+}
+
+impl WindingDown {
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let ms = if self.is_lending { STOP_FOR_OWN_LOANS_MS } else { STOP_FOR_OTHER_LOANS_MS };
+        self.since.map(|since| since.after_ms(ms))
+    }
+}
+
+impl Node {
+    /// The loans in this node's copies, in the order of their names, from the one behind `after` on.
+    pub fn loans(&self, after: Option<&LoanName>) -> impl Iterator<Item = &LoanName> + use<'_> {
+        self.engine().loans(after)
+    }
+
+    /// The ballot of the last change of a loan in this node's copy; `None` if the node has no such loan, or does not
+    /// own it.
+    #[must_use]
+    pub fn loan_ballot(&self, (keyspace, key): &LoanName) -> Option<Ballot> {
+        let shard = (*keyspace, self.table()?.sector_of(key));
+        let outline = self.engine().outline(shard, key).filter(|_| self.env.base.view.owns(shard))?;
+        ballot_of(&outline).filter(|_| !crate::replica::is_dead(&outline, self.env.cluster_now()))
+    }
+
+    /// When a peer has last failed, as far as this node can tell: the latest time at which it has heard one that is
+    /// silent now, and has not stopped in order.
+    #[must_use]
+    pub fn last_failure_of_peer(&self, now: Instant) -> Option<Instant> {
+        let peers = &self.env.peers;
+        let failed = peers
+            .all()
+            .filter(|&peer| peers.health(peer) != Health::Up && !peers.heartbeat(peer).is_stopping);
+        let silent_ms = failed.filter_map(|peer| peers.silent_ms(peer, now)).min()?;
+        Some(Instant(now.0.saturating_sub(u64::from(silent_ms) * 1000)))
+    }
+
+    /// Whether the node is about to stop. Its Redis port must then start no pop, and settle its loans.
+    #[must_use]
+    pub fn is_winding_down(&self) -> bool {
+        self.winding.since.is_some()
+    }
+
+    /// Stops the node as soon as loans allow.
+    pub(super) fn stop(&mut self) {
+        self.env.base.is_stopping |= self.env.is_planted(Mutant::StopWithLoans);
+        self.winding.since.get_or_insert(self.env.now());
+        if !self.winding.is_announced && self.env.base.view.level() >= Level::TWELVE {
+            self.winding.is_announced = true;
+            let heartbeat = self.heartbeat();
+            self.env.peers.announce(heartbeat, &mut self.env.base);
+        }
+        self.wind_down();
+    }
+
+    /// Begins the stop that was put off, if its time has come. The node waits briefly for the loans of other nodes too,
+    /// because those may have been told to stop at the same moment, and need a majority.
+    pub(super) fn wind_down(&mut self) {
+        let Some(deadline) = self.winding.deadline() else { return };
+        let has_loans = self.winding.is_lending || self.loans(None).next().is_some();
+        if self.env.base.is_stopping || !has_loans || self.env.now() >= deadline {
+            (self.env.base.is_stopping, self.winding.since) = (true, None);
+        }
+    }
+}
