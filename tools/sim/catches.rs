@@ -121,6 +121,7 @@ pub const CATCHES: &[Catch] = &[
     bug(LevelWithoutEpoch, Upgrades, 0, "the upgrade was not finished"),
     bug(TableBeforeManifest, Upgrades, 0, "the older release would accept"),
     bug(GuardOnlyChanges, Redis, 28, ""),
+    bug(KeepClientsAfterLapse, Redis, 4, "contradicts Failed"),
     bug(KeepEndedScript, Redis, 1, ""),
     bug(IgnoreGuard, Redis, 0, ""),
     bug(WatchOnlyValues, Redis, 0, ""),
