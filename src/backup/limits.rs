@@ -9,7 +9,8 @@ pub(crate) const RETRY_MS: u64 = 200;
 /// How long a node may take to answer a backup's first request, in milliseconds. After that it is left out of the
 /// snapshot.
 pub(crate) const GREETING_MS: u64 = 2000;
-/// How long a node may take to return a page of keys, in milliseconds. Their values may all be on a slow disk.
+/// How long a node may take to return a page of keys, in milliseconds. Their values may all be on a slow disk. The time
+/// in which pages are arriving does not count.
 pub(crate) const READ_MS: u64 = 10_000;
 /// How long strong requests may be paused on the first try at a snapshot: `HOLD_MS` milliseconds or `HOLD_ROUND_TRIPS`
 /// round trips, whichever is longer. The pause ends earlier once the copies are checked.

@@ -19,6 +19,7 @@ pub trait Nodes {
     fn table(&mut self) -> Result<Table, Error>;
 
     /// Sends requests together, and waits for their answers, in the same order. A node gets its requests in order.
+    /// The timeout of reads counts from the last bytes that have come.
     fn ask(&mut self, requests: Vec<(NodeId, BackupRequest)>, timeout_ms: u64) -> Result<Vec<Answer>, Error>;
 
     fn pause(&mut self, ms: u64) -> Result<(), Error>;

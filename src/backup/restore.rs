@@ -22,6 +22,11 @@ pub trait Writes {
     /// against every other write of their keys.
     fn begin(&mut self, writes: Vec<Call>, yields: bool) -> Result<(), Error>;
 
+    /// The bytes of writes that should begin together, if the link to the cluster is too slow for the usual number.
+    fn bytes_at_once(&self) -> usize {
+        usize::MAX
+    }
+
     /// Whether more writes may begin before the oldest have ended.
     fn has_room(&self) -> bool;
 
@@ -105,7 +110,9 @@ impl Restoring {
         // Write a collection's key before its pages, because a leader removes pages whose collection it cannot find.
         if self.has_collection && entry.is_page() {
             self.settle(writes)?;
-        } else if self.unsent.len() >= WRITES_AT_ONCE || self.bytes >= WRITTEN_BYTES_AT_ONCE {
+        } else if self.unsent.len() >= WRITES_AT_ONCE
+            || self.bytes >= WRITTEN_BYTES_AT_ONCE.min(writes.bytes_at_once())
+        {
             self.send(writes)?;
         }
         self.pass_entry(writes)?;

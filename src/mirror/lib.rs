@@ -25,7 +25,7 @@ mod echoes;
 mod ends;
 mod lease;
 pub mod limits;
-mod link;
+pub mod link;
 mod opening;
 mod promote;
 mod record;

@@ -8,8 +8,9 @@ use crate::limits::{ROUND_BYTES_FIRST, ROUND_BYTES_MAX, ROUND_BYTES_MIN, ROUND_C
 use gtstore_protocol::limits::REQUEST_TTL_MS_MAX;
 use std::collections::VecDeque;
 
+/// What is known of the speed of a link. A restore paces its writes by it too.
 #[derive(Debug)]
-pub(crate) struct Link {
+pub struct Link {
     /// The number of bytes that cross the link in about [`ROUND_MS`].
     round_bytes: usize,
     /// The timeout, in milliseconds, of a batch of calls that moves at most `round_bytes`.
@@ -29,20 +30,24 @@ pub(crate) struct Round<T> {
 
 /// The measurements of one finished round.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Trip {
-    pub(crate) calls: usize,
-    pub(crate) bytes: usize,
-    pub(crate) took_ms: u64,
+pub struct Trip {
+    pub calls: usize,
+    pub bytes: usize,
+    pub took_ms: u64,
     /// A call has timed out, or was refused for overload.
-    pub(crate) is_congested: bool,
+    pub is_congested: bool,
 }
 
 impl Link {
-    pub(crate) fn new(timeout_ms: u32) -> Self {
+    /// A link of unknown speed. `timeout_ms` is for a batch of calls that suits it.
+    #[must_use]
+    pub fn new(timeout_ms: u32) -> Self {
         Self { round_bytes: ROUND_BYTES_FIRST, timeout_ms, stretch: 1, round_trip_ms: u64::MAX }
     }
 
-    pub(crate) fn round_bytes(&self) -> usize {
+    /// The bytes that should be in flight at once.
+    #[must_use]
+    pub fn round_bytes(&self) -> usize {
         self.round_bytes
     }
 
@@ -52,12 +57,14 @@ impl Link {
     }
 
     /// The timeout, in milliseconds, of a batch of calls that moves `bytes`.
-    pub(crate) fn timeout_ms(&self, bytes: usize) -> u32 {
+    #[must_use]
+    pub fn timeout_ms(&self, bytes: usize) -> u32 {
         let rounds = u32::try_from(bytes.div_ceil(self.round_bytes)).unwrap_or(u32::MAX);
         self.timeout_ms.saturating_mul(rounds.max(self.stretch)).min(REQUEST_TTL_MS_MAX)
     }
 
-    pub(crate) fn learn(&mut self, Trip { calls, bytes, took_ms, is_congested }: Trip) {
+    /// Takes the measurements of a finished round.
+    pub fn learn(&mut self, Trip { calls, bytes, took_ms, is_congested }: Trip) {
         if is_congested {
             if calls == 1 && took_ms >= u64::from(self.timeout_ms(bytes)) / 2 {
                 self.stretch = (2 * self.stretch).min(REQUEST_TTL_MS_MAX / self.timeout_ms.max(1)).max(1);

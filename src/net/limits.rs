@@ -1,8 +1,8 @@
 //! The limits and intervals of connections, each with its reason.
 
 use gtstore_protocol::limits::{
-    CLIENT_REQUESTS_PER_TURN, HTTP_BYTES_MAX, MEMBERS_MAX, OPEN_SEGMENTS_MAX, PEER_BODY_BYTES_MAX,
-    READ_BYTES_PER_TURN, VALUE_BYTES_MAX,
+    CLIENT_REQUESTS_PER_TURN, HTTP_BYTES_MAX, LONG_BODY_BYTES_MAX, MEMBERS_MAX, OPEN_SEGMENTS_MAX,
+    PEER_BODY_BYTES_MAX, READ_BYTES_PER_TURN, VALUE_BYTES_MAX,
 };
 use std::time::Duration;
 
@@ -18,6 +18,11 @@ pub(crate) const NODE_CONNECTIONS_MAX: usize = MEMBERS_MAX;
 pub(crate) const ACCEPT_QUEUE_MAX: i32 = 16_384;
 /// Bytes of large replies written per turn: a millisecond or two of copying.
 pub(crate) const LARGE_WRITE_BYTES_PER_TURN: usize = 2 << 20;
+/// Bytes of parts that are cut for one write to a socket. A small message may have to wait behind them.
+pub(crate) const PARTS_BYTES_PER_WRITE: usize = 128 << 10;
+/// Most bytes of long messages that wait for one connection: the longest reply, beside the replies that a node queues
+/// before it refuses reads. A peer that asks for more and acknowledges nothing is disconnected.
+pub(crate) const OUTBOX_BYTES_MAX: usize = 2 * LONG_BODY_BYTES_MAX;
 /// The most messages read from one peer's connection per turn. That covers all that the peer sends in one of its own
 /// turns, even if it batches nothing.
 pub(crate) const MESSAGES_PER_LINK_PER_TURN: usize = 2 * CLIENT_REQUESTS_PER_TURN;
@@ -37,8 +42,9 @@ pub(crate) const LOOKUPS_MAX: usize = 32;
 
 /// File descriptors reserved for uses other than connections: open segments and files being written.
 pub(crate) const OPEN_FILES_RESERVE: u64 = OPEN_SEGMENTS_MAX as u64 + 128;
-/// Most bytes of partly received large frames, for clients and for nodes separately. Further frames wait in their
-/// sockets. This is over two hundred values of 1 MiB; receiving more at once would not be faster.
+/// Most bytes of partly received large frames, separately for clients, for nodes, and for the medium messages that
+/// nodes send in parts. Further frames wait at their senders. This is over two hundred values of 1 MiB; receiving more
+/// at once would not be faster.
 pub(crate) const ARRIVING_BYTES_MAX: usize = 256 << 20;
 /// Most bytes of replies that all clients together may leave unread. Above half of it, clients with unread replies
 /// are not read from, and very slow readers are disconnected. Above the cap, the client with the largest backlog is

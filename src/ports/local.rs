@@ -46,6 +46,8 @@ pub(crate) struct Attempts {
     /// Milliseconds that do not count toward the request's time limit, because its leader may have been busy with a
     /// very large MULTI or script (a long step). It is at most `LONG_STEP_MS`.
     excused_ms: u64,
+    /// When the latest attempt was made.
+    pub(crate) asked: Instant,
     pub(crate) is_strong: bool,
     /// The id and the stamp of a write that has been sent.
     name: Option<(OpId, Stamp)>,
@@ -168,6 +170,15 @@ impl Attempts {
         (self.started, self.name) = (Some(started.after_ms(ms)), None);
     }
 
+    /// Extends the request's time limit by the time that an attempt has taken beyond its own, up to `delay_end`, when
+    /// the node last gave commands more time for a slow link. A write that may have been applied gets no extension.
+    pub(crate) fn outlast_slow_link(&mut self, delay_end: Instant) {
+        let late_us = delay_end.micros_since(self.asked.after_ms(REQUEST_TTL_MS.into()));
+        if late_us > 0 && !self.may_be_applied {
+            (self.started, self.name) = (self.started.map(|started| started.after_us(late_us)), None);
+        }
+    }
+
     /// Returns when to try again after a refusal, or else why the request has failed. `creates` says that the request
     /// names a keyspace that is created at its first use.
     pub(crate) fn next(
@@ -249,6 +260,16 @@ mod tests {
         assert_eq!([stamp_at(&mut attempts, 1), stamp_at(&mut attempts, 2)], [500, 500]);
         attempts.outlast_long_step(start.after_ms(9000));
         assert_eq!(stamp_at(&mut attempts, 9500), 9500);
+    }
+
+    #[test]
+    fn a_request_that_is_refused_after_a_wait_for_a_slow_link_is_repeated_but_not_after_a_stall() {
+        let (start, now) = (Instant::default(), Instant::default().after_ms(60_000));
+        for (delay_end, is_repeated) in [(now, true), (start, false)] {
+            let mut attempts = Attempts { started: Some(start), is_strong: true, ..Attempts::default() };
+            attempts.outlast_slow_link(delay_end);
+            assert_eq!(attempts.next(now, Rejection::Overloaded, false).is_ok(), is_repeated);
+        }
     }
 
     #[test]

@@ -545,6 +545,20 @@ mutants! {
     BeginTooLate,
     /// The transfer of a sector allows one second for each chunk, however slow the disks are.
     FixedBulkTimeout,
+    /// A leader sends a proposal again while the link still carries the first copy.
+    ResendBehindFirst,
+    /// A peer that acknowledges the bytes of a long message counts as silent until it replies.
+    DeafToProgress,
+    /// A Redis command times out at its leader while its proposal is crossing a slow link.
+    ExpireInTransit,
+    /// The time that a large request takes to reach its coordinator counts against its time limit.
+    ForwardWithoutRenewal,
+    /// A repair, a move or a new leader's fetch times out while its bytes are crossing a slow link.
+    FetchByClock,
+    /// The notice of a long step excuses the owners' silence for as long as its frame is in transit.
+    BusyInTransit,
+    /// A leader keeps a waiting command alive although its forwarder is gone.
+    OutliveForwarder,
     /// The node that leads a round of tombstone removal sends no messages while it waits for a slow disk, so other
     /// nodes start rival rounds.
     SilentRound,

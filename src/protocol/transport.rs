@@ -97,6 +97,19 @@ pub struct Unsent {
     pub is_backed_up: bool,
 }
 
+/// The state of a link to a peer that has a backlog in either direction.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Load {
+    /// Requests wait for the link, or parts of them are not acknowledged.
+    pub is_sending: bool,
+    /// A reply has arrived in part.
+    pub is_receiving: bool,
+    /// The peer has sent or acknowledged bytes since the last report.
+    pub has_moved: bool,
+    /// A large request is on its way, and will not arrive soon at the present rate.
+    pub is_far_from_end: bool,
+}
+
 /// What to do with a Redis client's further bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flow {

@@ -145,14 +145,14 @@ impl Nodes for Connections<'_> {
     fn ask(&mut self, requests: Vec<(NodeId, BackupRequest)>, timeout_ms: u64) -> Result<Vec<Answer>, Error> {
         // Only reads may be interrupted. The other requests are quick, and abandoning one would leave the nodes holding
         // a snapshot.
-        let heeds_interrupt =
-            requests.iter().any(|(_, request)| matches!(request, BackupRequest::Read { .. }));
+        let is_read = requests.iter().any(|(_, request)| matches!(request, BackupRequest::Read { .. }));
         self.first += self.asked.len() as u64;
         (self.answers, self.asked) = (vec![None; requests.len()], requests);
         (0..self.asked.len()).for_each(|at| self.send(at));
-        let (until, mut events) = (clock::mono().after_ms(timeout_ms), Vec::new());
+        let (mut until, mut events) = (clock::mono().after_ms(timeout_ms), Vec::new());
+        let mut received_bytes = self.net.traffic().received_bytes;
         while self.answers.iter().any(Option::is_none) {
-            if heeds_interrupt {
+            if is_read {
                 heed_interrupt()?;
             }
             let left = Duration::from_micros(until.micros_since(clock::mono()));
@@ -160,6 +160,13 @@ impl Nodes for Connections<'_> {
             let polled = self.net.poll(Some(left.min(INTERRUPT_POLL)), &mut events);
             polled.map_err(|error| Error::Refused(format!("waiting for sockets failed: {error}")))?;
             events.drain(..).try_for_each(|event| self.hear(event))?;
+            // Many pages may take long on a slow link, so their timeout counts from the last bytes that came.
+            if is_read
+                && std::mem::replace(&mut received_bytes, self.net.traffic().received_bytes) != received_bytes
+            {
+                until = clock::mono().after_ms(timeout_ms);
+                continue;
+            }
             // If this process was paused, the replies may be waiting in the sockets. They are read first.
             if left.is_zero() && !self.net.has_unread() {
                 break;

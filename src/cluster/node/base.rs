@@ -51,6 +51,8 @@ pub struct Base {
     pub table_checked_at: Instant,
     /// Until this time a backup holds all strong requests back, so that the copies become equal.
     pub held_until: Instant,
+    /// When a Redis command last got more time because of a slow link.
+    pub delayed_at: Instant,
     /// The classes of keyspace notifications that are enabled. `events` has those that this turn has committed.
     pub classes: Classes,
     pub events: Vec<(KeyspaceId, Key, Event)>,
@@ -97,6 +99,7 @@ impl Base {
             is_stopping: false,
             table_checked_at,
             held_until,
+            delayed_at: Instant::default(),
         }
     }
 

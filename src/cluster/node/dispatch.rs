@@ -8,7 +8,7 @@ use super::io::{Input, Lane, Output};
 use super::peers::{RedisPorts, Told};
 use super::pending::{Event, Owner, RowId};
 use super::replica::PeerRead;
-use super::requests::{ReplyTo, check_room};
+use super::requests::{ReplyTo, TimeLimits, check_room};
 use super::upkeep::{compare_lists, compare_roots, shared_sums};
 use super::{Node, Stage};
 use gtstore_engine::{DiskEvent, Loaded};
@@ -57,6 +57,7 @@ impl Node {
                 env.peers.schedule.check_soon(now);
                 self.lose(peer, lane);
             }
+            Input::LinkLoaded { peer, lane, load } => self.on_link_loaded(peer, lane, load),
             Input::ManagerUp => self.on_manager_up(),
             Input::ManagerDown => {
                 self.is_manager_up = false;
@@ -161,8 +162,9 @@ impl Node {
                 confirms,
                 request,
             } => {
-                let deadline =
-                    deadline_of(TimeLeft { ttl_ms: begin_ms, ..time_left }).and(deadline_of(time_left));
+                let deadline = self.requests.renewals.take(requester, time_left.sent_us, now).or_else(|| {
+                    deadline_of(TimeLeft { ttl_ms: begin_ms, ..time_left }).and(deadline_of(time_left))
+                });
                 let (to, deadline) = (ReplyTo::Forwarder(requester), deadline.ok_or(Rejection::Expired));
                 let meant = (keyspace, only_recalls);
                 if keyspace.is_strong() {
@@ -175,6 +177,19 @@ impl Node {
                     deadline,
                     &mut self.env,
                 );
+            }
+            PeerRequest::Renew { first_sent_us, time_left, begin_ms } => {
+                if let Some(begin_by) = deadline_of(TimeLeft { ttl_ms: begin_ms, ..time_left })
+                    && let Some(deadline) = deadline_of(time_left)
+                {
+                    self.requests.strong.renew(requester, deadline);
+                    self.requests.renewals.note(
+                        requester,
+                        first_sent_us,
+                        TimeLimits { begin_by, deadline },
+                        now,
+                    );
+                }
             }
             PeerRequest::Store { time_left, fence, owed_to, records } => {
                 match (owed_to, deadline_of(time_left)) {
@@ -420,7 +435,9 @@ impl Node {
 
     fn on_tick(&mut self) {
         while let Some(id) = self.env.base.pending.pop_due(self.env.now()) {
-            self.route(id, Event::Due);
+            if !self.env.put_off(id) {
+                self.route(id, Event::Due);
+            }
         }
         self.upkeep.transfers.tick(&mut self.env);
         self.upkeep.leftovers.tick(&mut self.env);

@@ -34,7 +34,9 @@ impl Faults {
                 self.requesters.insert(*conn, *from);
                 !self.dropped.contains(from)
             }
-            Input::PeerReply { from, .. } => !self.dropped.contains(from),
+            Input::PeerReply { from, .. } | Input::LinkLoaded { peer: from, .. } => {
+                !self.dropped.contains(from)
+            }
             Input::Opened { .. }
             | Input::Requests(_)
             | Input::Client { .. }

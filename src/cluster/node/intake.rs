@@ -9,7 +9,7 @@ use super::io::Output;
 use super::replica::WriteName;
 use super::requests::{Checked, ReplyTo};
 use gtstore_engine::{Loaded, Prefetch};
-use gtstore_protocol::limits::{PREFETCHED_KEYS, REQUEST_TTL_MS};
+use gtstore_protocol::limits::{FRAME_BYTES_FREE, PREFETCHED_KEYS, REQUEST_TTL_MS};
 use gtstore_protocol::types::{ConnId, Instant, RequestId};
 use gtstore_protocol::wire::client::{DataRequest, Rejection, RequestRef};
 use gtstore_protocol::wire::frame::Frame;
@@ -29,8 +29,8 @@ impl Node {
                     _ if rejected == Some(conn) => {}
                     Ok((time_left, request)) => {
                         let requester = Requester { conn, request: id };
-                        let admitted = match request.is_mirrored() {
-                            true => self.admit_mirrored(requester, time_left),
+                        let admitted = match request.is_mirrored() || body.len() > FRAME_BYTES_FREE {
+                            true => self.admit_bulky(requester, time_left),
                             false => self.admit(requester, time_left),
                         };
                         self.take_in(admitted, request, &mut group);
@@ -73,10 +73,10 @@ impl Node {
         (ReplyTo::Client { requester, asked_at: now }, deadline)
     }
 
-    /// Like [`admit`](Self::admit), but never refuses a mirror's request as overload. The time that a value takes on a
-    /// narrow link is no sign of overload, and a mirror sends less by itself when its replies are slow.
+    /// Like [`admit`](Self::admit), but never refuses a large request or a mirror's as overload. The time that a value
+    /// takes on a narrow link is no sign of overload, and a mirror sends less by itself when its replies are slow.
     #[cold]
-    fn admit_mirrored(
+    fn admit_bulky(
         &mut self,
         requester: Requester,
         time_left: TimeLeft,

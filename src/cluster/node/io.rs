@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use gtstore_engine::{DiskEvent, DiskRequest, ReadDone, ReadRequest};
+use gtstore_protocol::transport::Load;
 use gtstore_protocol::types::{ConnId, Dot, Key, NodeId, RequestId, Shard};
 use gtstore_protocol::version::VersionVector;
 use gtstore_protocol::wire::Message;
@@ -36,6 +37,8 @@ pub enum Input {
     LinkUp { peer: NodeId, lane: Lane },
     /// A link that this node dialed has closed. Its requests in flight get no reply.
     LinkDown { peer: NodeId, lane: Lane },
+    /// A link that this node dialed has a backlog. It is reported every `LOAD_REPORT_MS` while that lasts.
+    LinkLoaded { peer: NodeId, lane: Lane, load: Load },
     /// The connection to the manager is open.
     ManagerUp,
     /// The connection to the manager is gone.

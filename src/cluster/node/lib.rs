@@ -268,6 +268,12 @@ impl Node {
         self.env.peers.long_steps_end().map(|end| end.min(now))
     }
 
+    /// When this node last gave a Redis command more time because of a slow link.
+    #[must_use]
+    pub fn last_delay(&self) -> Instant {
+        self.env.base.delayed_at
+    }
+
     /// The table, if the node takes clients' requests.
     ///
     /// # Errors

@@ -331,12 +331,8 @@ pub(crate) const CALLS_PER_PROPOSAL: usize = RECEIPTS_MAX / 2;
 /// them the time follows the latest rounds.
 pub(crate) const PROPOSE_AGAIN_MS: (u64, u64) = (400, 2000);
 /// How long a leader waits for a strong key's stored state from its disk or its peers, in milliseconds. It is half the
-/// default request timeout, which leaves time to try both.
+/// default request timeout, which leaves time to try both. The time in which a link carries bytes does not count.
 pub(crate) const FETCH_MS: u64 = 1000;
-/// A new leader fetches the unfinished multi-key proposals (frames) of earlier terms from the other owners, and doubles
-/// its timeout each time that it expires. This is the most doublings. The longest timeout is enough to transfer the
-/// largest frame.
-pub(crate) const FRAME_FETCH_DOUBLINGS_MAX: u32 = 5;
 /// Losses of most copies of a keyspace's shards count as one event in the cluster's history if they come within this
 /// many milliseconds.
 pub(crate) const LOSS_EVENT_MS: u64 = 60_000;
@@ -395,9 +391,18 @@ pub(crate) const LONG_STEP_TURN_MS: u64 = 50;
 /// How long a forwarder keeps waiting after the leader has finished a long step (an oversized Redis command, MULTI or
 /// script), in milliseconds. The reply may be large, and take that long to arrive.
 pub(crate) const LONG_STEP_REPLY_MS: u64 = 2000;
-/// The least rate at which an owner is expected to receive and log a large frame, in bytes per millisecond. The frame
-/// is not sent again before that time.
-pub const FRAME_BYTES_PER_MS: usize = 20_000;
+/// The least rate at which an owner is expected to log a large frame once that has arrived, in bytes per millisecond.
+/// The frame is not sent again before that time.
+pub(crate) const LOGGED_BYTES_PER_MS: usize = 20_000;
+/// Once a long step's frame has been in transit for this many milliseconds, the step's notice is suspended until the
+/// frame is about to arrive. On a fast network, the frame has arrived by then.
+pub(crate) const LONG_STEP_TRANSIT_MS: u64 = 1000;
+/// How often a leader that waits for a slow link gives Redis commands more time, and tells their forwarders, in
+/// milliseconds. Several notices fit into the time that a command has for beginning.
+pub(crate) const DELAY_NOTICE_MS: u64 = 250;
+/// Most forwarded requests whose renewed time limits a node keeps. Only large requests are renewed, and this many fill
+/// the queues of several links.
+pub(crate) const RENEWALS_MAX: usize = 4096;
 /// Upper limit on the disk reads that one strong request waits for at once. The limit starts at `JOB_LOADS_MAX`, and
 /// grows with the number of values that the request has loaded so far. A request starts over after each wait, so this
 /// keeps the restarts few for a large command whose data is not cached.
@@ -557,6 +562,11 @@ pub(crate) const AWAIT_LOOK_MS: u64 = 100;
 /// A peer is unresponsive once a probe has gone unanswered for this long beyond a round trip, in milliseconds. Probes
 /// wait for no disk, so a slow peer answers them.
 pub(crate) const UNRESPONSIVE_MS: u64 = 300;
+/// How much longer a probe may go unanswered on a link that has lately been saturated, in milliseconds. Such a link
+/// loses packets, and TCP needs 200 ms or more to repeat each. The peer is suspected after about that time anyway.
+pub(crate) const SATURATED_SLACK_MS: u64 = PEER_SILENT_MS - UNRESPONSIVE_MS;
+/// How long a link counts as saturated after a backlog has last moved on it, in milliseconds.
+pub(crate) const SATURATED_MS: u64 = 2 * PEER_SILENT_MS;
 /// Longest round trip that timeouts allow for, in milliseconds.
 pub(crate) const ROUND_TRIP_ALLOWED_MS_MAX: u64 = 500;
 

@@ -110,6 +110,16 @@ struct Slot {
     owed_bytes: Option<usize>,
     fence: Option<Fence>,
     requests: usize,
+    transit: Option<Box<Transit>>,
+}
+
+/// The links on which a row's message and its replies travel. The row's timeout counts from when they last had a
+/// backlog.
+#[derive(Debug)]
+pub struct Transit {
+    pub peers: Vec<NodeId>,
+    pub lane: Lane,
+    pub timeout_ms: u64,
 }
 
 impl RowId {
@@ -177,7 +187,7 @@ impl Pending {
     /// Records what a row waits for, in place of what it waited for before.
     pub fn wait(&mut self, id: RowId, wait: Wait) {
         let Some(slot) = self.slot_mut(id) else { return };
-        slot.fence = wait.fence;
+        (slot.fence, slot.transit) = (wait.fence, None);
         let timer = slot.timer.replace(wait.until);
         let owed_before = std::mem::replace(&mut slot.owed_bytes, wait.owed_bytes);
         let requests_before = std::mem::replace(&mut slot.requests, wait.requests);
@@ -186,6 +196,19 @@ impl Pending {
             timer.map(|at| self.timers.remove(&(at, id)));
             self.timers.insert((wait.until, id));
         }
+    }
+
+    /// Like [`wait`](Self::wait), for a row that awaits replies and has a timeout that follows their links.
+    pub fn wait_in_transit(&mut self, id: RowId, transit: Transit, since: Instant) {
+        self.wait(id, Wait::until(since.after_ms(transit.timeout_ms)));
+        if let Some(slot) = self.slot_mut(id) {
+            slot.transit = Some(Box::new(transit));
+        }
+    }
+
+    /// Takes the links that a row's timeout follows, if it does.
+    pub fn take_transit(&mut self, id: RowId) -> Option<Transit> {
+        self.slot_mut(id)?.transit.take().map(|transit| *transit)
     }
 
     /// Ends a row: its id will never find anything again.

@@ -17,6 +17,7 @@ use gtstore_engine::FileName;
 use gtstore_protocol::limits::members::STALL_MS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Level;
+use gtstore_protocol::transport::Load;
 use gtstore_protocol::types::{Epoch, Health, Lived, NodeId};
 use gtstore_protocol::wire::peer::{ClusterReply, Heartbeat, Introduction, PeerRequest};
 
@@ -84,6 +85,18 @@ impl Node {
             // The next check delivers its hints.
             self.env.peers.schedule.check_soon(now);
             self.upkeep.anti_entropy.peer_returned(peer, &mut self.env);
+        }
+    }
+
+    /// Takes a report on a link that has a backlog. A probe may be waiting behind that, so bytes that move count as a
+    /// reply.
+    pub(super) fn on_link_loaded(&mut self, peer: NodeId, lane: Lane, load: Load) {
+        self.env.peers.note_load(peer, lane, load, self.env.now());
+        if load.has_moved && !self.env.is_planted(Mutant::DeafToProgress) {
+            self.hear(peer);
+        }
+        if lane == Lane::Foreground {
+            self.requests.strong.on_link_loaded(peer, &mut self.env);
         }
     }
 

@@ -10,7 +10,9 @@
 //! It moves bytes and splits them into frames, which [`Net`](super::Net) interprets.
 
 use super::Flow;
+use super::links::Link;
 use super::redis_state::Redis;
+use super::room::Pool;
 use super::stream::{Reading, Stream};
 use super::unauthenticated::Quota;
 use super::web_state::{State, Web};
@@ -27,11 +29,11 @@ use gtstore_protocol::limits::{
 };
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::RequestId;
-use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::frame::{Decoder, Frame, FrameError};
 use gtstore_protocol::wire::hello::{self, Hello, Role};
 use gtstore_protocol::wire::pack::Packer;
+use gtstore_protocol::wire::{Message, tells_table};
 use mio::Interest;
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice};
@@ -85,6 +87,8 @@ pub(super) struct Conn {
     packer: Packer,
     queue: VecDeque<Bytes>,
     queue_bytes: usize,
+    /// The state of a connection between two nodes, once its handshake is complete.
+    pub(super) link: Option<Box<Link>>,
     /// The memory reserved for a large incoming frame.
     pub(super) arriving: Option<Arriving>,
     /// Bytes of unread replies at the last count.
@@ -127,8 +131,9 @@ pub(super) enum Received<'a> {
 #[derive(Debug)]
 pub(super) struct Arriving {
     pub(super) bytes: usize,
-    pub(super) is_client: bool,
-    pub(super) due: Instant,
+    pub(super) pool: Pool,
+    /// A deadline, and the count that `received_bytes` must have reached by then.
+    pub(super) due: (Instant, u64),
 }
 
 /// The state of a connection.
@@ -261,6 +266,7 @@ impl Conn {
             packer: Packer::default(),
             queue: VecDeque::new(),
             queue_bytes: 0,
+            link: None,
             arriving: None,
             unread: 0,
             unread_due: (Instant::now(), 0),
@@ -348,7 +354,33 @@ impl Conn {
 
     /// Queues a message whose body is what `write` writes.
     pub(super) fn queue_body(&mut self, (kind, request): (u8, RequestId), write: impl FnOnce(&mut Writer)) {
-        self.packer.add(&mut self.writer, (kind, request), write);
+        self.queue_tied((kind, request), Vec::new, write);
+    }
+
+    /// Queues a message that must follow the earlier ones with one of its `ties`. On a link, a long message goes to the
+    /// outbox, and later ones pass it unless they are tied to it.
+    #[inline]
+    pub(super) fn queue_tied(
+        &mut self,
+        (kind, request): (u8, RequestId),
+        ties: impl Fn() -> Vec<u64>,
+        write: impl FnOnce(&mut Writer),
+    ) {
+        let Some(link) = &mut self.link else {
+            return self.packer.add(&mut self.writer, (kind, request), write);
+        };
+        let body = if link.outbox.is_tied_to(&ties) {
+            let mut body = Writer::default();
+            write(&mut body);
+            Some(body)
+        } else {
+            // A request that was refused for an old table is repeated right after the new one, and must not pass it.
+            let bytes_max = if tells_table(kind) { usize::MAX } else { link.whole_bytes_max };
+            self.packer.add_within(&mut self.writer, (kind, request), bytes_max, write)
+        };
+        if let Some(body) = body {
+            link.outbox.push((kind, request), body, ties());
+        }
     }
 
     /// Queues a message ahead of those queued while connecting.
@@ -378,7 +410,12 @@ impl Conn {
         self.decoder.release_above(bytes_max);
     }
 
-    /// Bytes waiting to be sent.
+    /// All bytes that wait to be sent, with the long messages that are not cut into parts yet.
+    pub(super) fn backlog(&self) -> usize {
+        self.queued() + self.link.as_ref().map_or(0, |link| link.outbox.bytes())
+    }
+
+    /// Bytes waiting for room in the socket.
     pub(super) fn queued(&self) -> usize {
         self.writer.len() + self.queue_bytes
     }
@@ -471,6 +508,11 @@ impl Conn {
         self.decoder.begun()
     }
 
+    /// Whether bytes have been received that no frame has consumed yet.
+    pub(super) fn has_undecoded(&self) -> bool {
+        self.decoder.buffered() > 0
+    }
+
     /// Whether the received bytes that have not been decoded begin with `bytes`.
     pub(super) fn begins_with(&self, bytes: &[u8]) -> bool {
         self.decoder.begins_with(bytes)
@@ -542,7 +584,7 @@ impl Conn {
         }
     }
 
-    fn body_cap(&self) -> usize {
+    pub(super) fn body_cap(&self) -> usize {
         match self.phase {
             Phase::Asking { body_cap } => body_cap,
             Phase::Serving { role: Role::Client(_) } if self.takes_large => LARGE_CLIENT_BODY_BYTES_MAX,

@@ -17,6 +17,7 @@ mod auth;
 mod census;
 mod conn;
 mod dialing;
+mod links;
 mod listener;
 mod names;
 mod opening;
@@ -52,6 +53,7 @@ use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::hello::Identity;
+use links::Loads;
 use listener::{Listener, Speaks};
 use mio::event::Source;
 use mio::{Events, Interest, Poll, Token};
@@ -113,6 +115,7 @@ pub struct Net {
     /// Limits and counts of accepted connections, native and Redis.
     places: Places,
     room: Room,
+    loads: Loads,
     security: Security,
     unauthenticated: Unauthenticated,
     /// Number of HTTP connections, which are limited separately.
@@ -175,6 +178,7 @@ impl Net {
             serial: 0,
             places: Places::new(),
             room: Room::new(),
+            loads: Loads::default(),
             security: Security::default(),
             unauthenticated: Unauthenticated::new(),
             webs: 0,
@@ -335,20 +339,20 @@ impl Net {
             http_connections: self.webs,
             received_bytes: self.received_bytes,
             sent_bytes: self.sent_bytes,
-            queued_bytes: self.open_conns().map(|(_, conn)| conn.queued()).sum(),
+            queued_bytes: self.open_conns().map(|(_, conn)| conn.backlog()).sum(),
         }
     }
 
     /// Bytes queued on a connection.
     #[must_use]
     pub fn queued(&self, conn: ConnId) -> usize {
-        self.find(conn).map_or(0, Conn::queued)
+        self.find(conn).map_or(0, Conn::backlog)
     }
 
     /// Whether any connection has bytes queued.
     #[must_use]
     pub fn has_queued(&self) -> bool {
-        self.open_conns().any(|(_, conn)| conn.may_write() && conn.queued() > 0)
+        self.open_conns().any(|(_, conn)| conn.may_write() && conn.backlog() > 0)
     }
 
     /// The address of the other side, while the connection lives.
@@ -395,6 +399,7 @@ impl Net {
         self.run_races(events);
         self.expire_openings(events);
         self.sweep_webs(events);
+        self.sweep_loads();
         self.sweep_arriving();
         self.sweep_strangers();
         self.end_lingering();
@@ -432,6 +437,7 @@ impl Net {
             .chain(self.web_due())
             .chain(self.unauthenticated.due())
             .chain(self.trust_due())
+            .chain(self.loads.due())
             .chain(self.room.due())
             .chain(self.room.unread_due())
             .min()

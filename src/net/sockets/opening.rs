@@ -1,6 +1,7 @@
 //! Connection setup: the end of a connect, the Hello and Welcome handshake, and their timeout.
 
 use super::conn::{Conn, Phase, reply_cap};
+use super::links::Link;
 use super::unauthenticated::Quota;
 use super::{AuthEvent, Net, NetEvent, lookup};
 use crate::clock;
@@ -35,6 +36,8 @@ impl Net {
     /// do not support the identity's cluster level are closed.
     pub fn set_identity(&mut self, identity: Identity) {
         self.identity = Some(identity);
+        let links = self.conns.iter_mut().filter_map(|(_, (_, conn))| conn.as_mut()?.link.as_mut());
+        links.for_each(|link| link.follow(identity.level));
         for conn in self.conns_where(|conn| conn.level.is_some_and(|level| level < identity.level)) {
             self.later(|net, events| net.reject_and_tell(conn, &too_old(identity.level), events));
         }
@@ -172,6 +175,7 @@ impl Net {
             }
             Ok(welcome) => {
                 found.phase = Phase::Serving { role: hello.role };
+                found.link = Link::of(hello.role, identity.level);
                 found.level = hello.role.is_between_servers().then_some(Level(welcome.version));
                 self.places.take(hello.role);
                 if matches!(hello.role, Role::Applicant) {
@@ -212,8 +216,9 @@ impl Net {
         if level.is_some_and(|level| level < self.level()) {
             return self.reject_and_tell(conn, &too_old(self.level()), events);
         }
+        let link = Link::of(hello.role, self.level());
         if let Some(found) = lookup(&mut self.conns, conn) {
-            found.level = level;
+            (found.level, found.link) = (level, link);
             found.phase = Phase::Asking { body_cap: reply_cap(hello.role) };
             found.agree_on(welcome.capabilities);
         }

@@ -3,6 +3,7 @@
 use super::conn::{Budget, Phase, Step};
 use super::{Net, NetEvent, lookup};
 use gtstore_protocol::types::ConnId;
+use gtstore_protocol::wire::frame::parts::{PART, TAKEN};
 
 impl Net {
     /// Reads clients round-robin until their shared budget is spent. The next turn resumes where this one stops.
@@ -32,7 +33,7 @@ impl Net {
 
     fn read_on(&mut self, conn: ConnId, budget: &mut Budget, events: &mut Vec<NetEvent>) {
         loop {
-            let Some(found) = lookup(&mut self.conns, conn) else { return };
+            let Some(mut found) = lookup(&mut self.conns, conn) else { return };
             found.is_ready = false;
             if !found.may_read() {
                 return;
@@ -47,7 +48,22 @@ impl Net {
             if let Phase::Redis(_) = found.phase {
                 return self.take_redis_turn(conn, budget, events);
             }
-            match found.read(&mut self.scratch, budget) {
+            if found.link.as_ref().is_some_and(|link| link.wants_room()) {
+                let may_go_on = self.admit_parts(conn);
+                let Some(again) = lookup(&mut self.conns, conn).filter(|_| may_go_on) else { return };
+                found = again;
+            }
+            let step = found.read(&mut self.scratch, budget);
+            if matches!(step, Step::Idle | Step::Spent) {
+                self.loads.note(conn, found);
+            }
+            match step {
+                Step::Frame(frame) if matches!(frame.kind, PART | TAKEN) && found.link.is_some() => {
+                    self.room.leave(found.arriving.take());
+                    if let Err(error) = self.take_part(conn, &frame, events) {
+                        return self.reject_bytes(conn, &error, events);
+                    }
+                }
                 Step::Frame(frame) => match found.phase {
                     Phase::Asking { .. } | Phase::Serving { .. } => {
                         self.room.leave(found.arriving.take());

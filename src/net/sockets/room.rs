@@ -5,10 +5,10 @@
 //!
 //! ```text
 //! header of a large frame --room for all of it--> arriving --whole--> delivered
-//!                         '--none--> paused until there is room       '--not in time--> closed
+//!                         '--none--> paused until there is room       '--too slowly--> closed
 //! ```
 //! Memory is reserved for a whole frame before its body is read, so that the frame can always complete. Clients
-//! cannot use up the nodes' allowance.
+//! cannot use up the nodes' allowance. A message that a node sends [in parts](super::links) has a reservation too.
 //!
 //! While unread replies exceed `unread_max`, clients with unread replies are not read from, and those that read almost
 //! nothing are disconnected. Above twice as much, the client with the largest backlog is disconnected too, unless it
@@ -20,6 +20,7 @@ use crate::limits::{
     ARRIVING_BYTES_MAX, KEPT_BYTES_MAX, READS_FOR, SENDER_SPARED_BYTES, UNREAD_BYTES_MAX, UNREAD_BYTES_MIN,
     UNREAD_TIMEOUT,
 };
+use gtstore_protocol::limits::links::ARRIVING_BYTES_MIN;
 use gtstore_protocol::limits::{FRAME_BYTES_FREE, FRAME_TIMEOUT};
 use gtstore_protocol::memory::{Allowance, Budget};
 use gtstore_protocol::types::ConnId;
@@ -28,17 +29,25 @@ use std::time::{Duration, Instant};
 /// Interval between timeout checks of incoming frames and unread replies.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
+/// Whose allowance a reservation counts against.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Pool {
+    Clients,
+    Nodes,
+    /// The medium messages that nodes send in parts. They must not wait for a large one on another node's slow link.
+    Medium,
+}
+
 /// Buffer memory in use, and its limits.
 #[derive(Debug)]
 pub(super) struct Room {
-    /// The bytes reserved for partly received large frames from `clients`, and separately from `nodes`.
-    clients: usize,
-    nodes: usize,
+    /// The bytes reserved for partly received large frames in each [`Pool`].
+    reserved: [usize; 3],
     /// Connections waiting for memory for a large frame.
     waiting: Vec<ConnId>,
     /// Memory was released since the waiting connections were last retried.
     has_grown: bool,
-    sweep_at: Instant,
+    pub(super) sweep_at: Instant,
     /// Total bytes of unread client replies, as of each connection's last write.
     unread: usize,
     unread_sweep_at: Instant,
@@ -58,8 +67,7 @@ pub(super) struct Room {
 impl Room {
     pub(super) fn new() -> Self {
         Self {
-            clients: 0,
-            nodes: 0,
+            reserved: [0; 3],
             waiting: Vec::new(),
             has_grown: false,
             sweep_at: Instant::now(),
@@ -75,13 +83,33 @@ impl Room {
         }
     }
 
-    fn taken(&mut self, is_client: bool) -> &mut usize {
-        if is_client { &mut self.clients } else { &mut self.nodes }
+    /// Reserves memory for a large message on a connection. Without room, the connection is read again when some
+    /// memory has been released.
+    pub(super) fn reserve(
+        &mut self,
+        (id, conn): (ConnId, &mut Conn),
+        pool: Pool,
+        bytes: usize,
+    ) -> Option<Arriving> {
+        let taken = &mut self.reserved[pool as usize];
+        // A single frame is always admitted, even above the limit.
+        if *taken > 0 && *taken + bytes > self.arriving_max {
+            if !std::mem::replace(&mut conn.awaits_room, true) {
+                self.waiting.push(id);
+            }
+            return None;
+        }
+        *taken += bytes;
+        Some(Arriving {
+            bytes,
+            pool,
+            due: next_due(Instant::now() + self.frame_timeout, conn.received_bytes),
+        })
     }
 
     /// When to next check incoming frames for timeouts, if there are any.
     pub(super) fn due(&self) -> Option<Instant> {
-        (self.clients + self.nodes > 0).then_some(self.sweep_at)
+        (self.reserved != [0; 3]).then_some(self.sweep_at)
     }
 
     /// When to next check unread replies, if they exceed the cap.
@@ -101,17 +129,22 @@ impl Room {
 
     /// Releases the reservation of a completed or abandoned frame.
     pub(super) fn leave(&mut self, arriving: Option<Arriving>) {
-        if let Some(Arriving { bytes, is_client, .. }) = arriving {
-            *self.taken(is_client) -= bytes;
+        if let Some(Arriving { bytes, pool, .. }) = arriving {
+            self.reserved[pool as usize] -= bytes;
             self.has_grown = true;
         }
     }
 
     /// Releases the memory of a closed connection.
     pub(super) fn forget(&mut self, gone: &mut Conn) {
-        self.leave(gone.arriving.take());
+        gone.reservations().for_each(|arriving| self.leave(arriving.take()));
         self.unread -= gone.unread;
     }
+}
+
+/// A deadline for the next bytes of a large frame, on a connection that has received this many so far.
+fn next_due(at: Instant, received_bytes: u64) -> (Instant, u64) {
+    (at, received_bytes + ARRIVING_BYTES_MIN as u64)
 }
 
 impl Net {
@@ -151,19 +184,9 @@ impl Net {
     /// Reserves memory for a connection's large frame. Returns false if the connection must wait.
     pub(super) fn reserve_frame(&mut self, conn: ConnId) -> bool {
         let Some(found) = lookup(&mut self.conns, conn) else { return false };
-        let (bytes, is_client) = (found.begun(), found.is_client());
-        let (max, due) = (self.room.arriving_max, Instant::now() + self.room.frame_timeout);
-        let taken = self.room.taken(is_client);
-        // A single frame is always admitted, even above the limit.
-        if *taken > 0 && *taken + bytes > max {
-            if !std::mem::replace(&mut found.awaits_room, true) {
-                self.room.waiting.push(conn);
-            }
-            return false;
-        }
-        *taken += bytes;
-        found.arriving = Some(Arriving { bytes, is_client, due });
-        true
+        let (bytes, pool) = (found.begun(), if found.is_client() { Pool::Clients } else { Pool::Nodes });
+        found.arriving = self.room.reserve((conn, found), pool, bytes);
+        found.arriving.is_some()
     }
 
     /// Retries the waiting connections if memory was released.
@@ -178,15 +201,22 @@ impl Net {
         }
     }
 
-    /// Ends connections whose large frame has not arrived in time.
+    /// Ends connections whose large frame arrives too slowly.
     pub(super) fn sweep_arriving(&mut self) {
         let Some(now) = now_if_due(self.room.due()) else { return };
         self.room.sweep_at = now + SWEEP_EVERY;
-        let is_late = |conn: &Conn| conn.arriving.as_ref().is_some_and(|arriving| arriving.due <= now);
-        self.end_all(
-            &format!("a request did not arrive whole within {:?}", self.room.frame_timeout),
-            is_late,
-        );
+        let (timeout, mut late) = (self.room.frame_timeout, Vec::new());
+        for (id, conn) in self.conns.iter_mut().filter_map(|(_, (id, conn))| Some((*id, conn.as_mut()?))) {
+            let received = conn.received_bytes;
+            for Arriving { due, .. } in conn.reservations().flatten() {
+                if received >= due.1 {
+                    *due = next_due(now + timeout, received);
+                }
+                late.extend((due.0 <= now).then_some(id));
+            }
+        }
+        let why = format!("less than {ARRIVING_BYTES_MIN} bytes of a request arrived within {timeout:?}");
+        late.into_iter().for_each(|conn| self.end(conn, &why));
     }
 
     /// Recounts a client's unread replies after a write of `written` bytes, and frees the buffers that it may not keep.

@@ -18,9 +18,9 @@ const UNTAKEN_QUESTION_MAX: Duration = Duration::from_secs(10);
 /// `TCP_USER_TIMEOUT` of accepted connections. It also runs while a live reader's window is full, so it exceeds the
 /// minute per MiB after which we close a slow reader ourselves.
 const UNTAKEN_ANSWER_MAX: Duration = Duration::from_secs(75);
-/// `TCP_NOTSENT_LOWAT` of accepted connections. Without it the kernel may take megabytes for a client that does not
-/// read: the loop spends its time copying them, and none of our caps counts them. On a peer's link, small replies would
-/// wait behind them.
+/// `TCP_NOTSENT_LOWAT` of accepted connections and of links to peers. Without it the kernel may take megabytes for a
+/// client that does not read: the loop spends its time copying them, and none of our caps counts them. On a peer's
+/// link, small messages would wait behind them, and the node could not tell that the link has a backlog.
 const UNSENT_BYTES_MAX: u32 = 128 << 10;
 /// Idle time before the first TCP keepalive probe.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(10);
@@ -38,7 +38,8 @@ pub(super) fn tune(socket: &TcpStream, dialer: Option<Role>) {
     let socket = SockRef::from(socket);
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_AFTER).with_interval(KEEPALIVE_EVERY);
     let outcome = socket.set_tcp_nodelay(true).and_then(|()| socket.set_tcp_keepalive(&keepalive));
-    let unsent_bytes_max = dialer.is_none().then_some(UNSENT_BYTES_MAX);
+    let unsent_bytes_max =
+        matches!(dialer, None | Some(Role::Peer(_) | Role::PeerBulk(_))).then_some(UNSENT_BYTES_MAX);
     let outcome =
         outcome.and_then(|()| Platform::current().limit_sending(&socket, untaken_max, unsent_bytes_max));
     if let Err(error) = outcome {

@@ -12,13 +12,19 @@ use gtstore_protocol::wire::Message;
 use std::time::Instant;
 
 impl Net {
-    /// Queues a non-urgent request. It goes out with the next request that is [sent](Self::send) on this connection, or
-    /// within a few milliseconds.
-    pub fn send_soon(&mut self, conn: ConnId, request: RequestId, message: &impl Message) {
+    /// Queues a request on a dialed connection. It may pass earlier long ones that have none of its `ties`.
+    /// If it `may_wait`, it goes out with the next request that may not, or within a few milliseconds.
+    pub fn ask(
+        &mut self,
+        conn: ConnId,
+        (request, message): (RequestId, &impl Message),
+        ties: impl Fn() -> Vec<u64>,
+        may_wait: bool,
+    ) {
         let asks = |found: &&mut Conn| matches!(found.phase, Phase::Asking { .. });
         let Some(found) = lookup(&mut self.conns, conn).filter(asks) else { return };
-        found.queue(request, message);
-        if found.queued() > DEFERRED_BYTES_MAX {
+        found.queue_tied((message.kind(), request), ties, |out| message.encode(out));
+        if !may_wait || found.backlog() > DEFERRED_BYTES_MAX {
             self.mark_dirty(conn);
         } else if !self.deferred.iter().any(|&(_, other)| other == conn) {
             self.deferred.push_back((Instant::now() + DEFERRED_FOR, conn));
@@ -77,10 +83,20 @@ impl Net {
             return;
         }
         let could_read = found.may_read();
+        found.acknowledge_parts();
         found.close_frame();
-        let queued = found.queued();
-        let mut outcome = found.write();
-        let written = queued - found.queued();
+        let mut written = 0;
+        let mut outcome = loop {
+            let queued = found.queued();
+            let outcome = found.write();
+            written += queued - found.queued();
+            if outcome.is_err() || !found.cut_parts() {
+                break outcome;
+            }
+        };
+        if let Some(link) = &mut found.link {
+            outcome = outcome.and(link.note_written(written, found.awaits_writable));
+        }
         self.sent_bytes += written as u64;
         found.sent_bytes += written as u64;
         // Ask the poll for writability just while something is left to write.
@@ -89,6 +105,7 @@ impl Net {
             let interest = found.interest();
             outcome = self.poll.registry().reregister(&mut found.stream.socket, token(conn), interest);
         }
+        self.loads.note(conn, found);
         if let Err(error) = outcome {
             self.later(|net, events| net.lose(conn, error.to_string(), events));
         } else if !could_read && self.find(conn).is_some_and(Conn::may_read) {

@@ -9,6 +9,7 @@ pub mod certs;
 pub mod channels;
 pub mod cli;
 pub mod erasure;
+pub mod links;
 pub mod members;
 pub mod tls;
 pub mod watch;
@@ -135,14 +136,15 @@ pub const BATCH_REQUESTS_MAX: usize = CLIENT_REQUESTS_PER_TURN;
 pub const PREFETCHED_KEYS: usize = 32;
 /// Bytes of unsent replies on a connection at which reading from it stops.
 pub const REPLY_BYTES_HIGH: usize = 4 << 20;
-/// Most bytes queued on a link to a peer. Above it the link is closed and redialled, and its requests count as lost.
+/// Most bytes queued on a link to a peer, beside one large message. Above it the link is closed and redialled, and its
+/// requests count as lost.
 pub const LINK_BYTES_MAX: usize = 64 << 20;
 /// Delay before redialling after a failure, in milliseconds: initial and maximum. It doubles each time.
 pub const REDIAL_MS: (u64, u64) = (50, 1000);
 
 /// Frames up to this size need no memory reservation, since one read from a connection is this large anyway.
 pub const FRAME_BYTES_FREE: usize = 64 << 10;
-/// How long a larger frame may take to arrive, from its header on.
+/// How long a larger frame may take to arrive, or each [`links::ARRIVING_BYTES_MIN`] of a longer one.
 pub const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Longest head of an HTTP request: a fully percent-encoded key of [`KEY_BYTES_MAX`], a context in hex, and a

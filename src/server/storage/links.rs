@@ -4,8 +4,7 @@ use crate::dialer::Dialer;
 use ahash::AHashMap;
 use gtstore_net::sockets::Net;
 use gtstore_node::io::{Input, Lane};
-use gtstore_node::limits::FRAME_BYTES_PER_MS;
-use gtstore_protocol::limits::{LINK_BYTES_MAX, LONG_STEP_MS};
+use gtstore_protocol::limits::LINK_BYTES_MAX;
 use gtstore_protocol::memory::{Budget, Pressure};
 use gtstore_protocol::types::{ConnId, Instant, NodeId, RequestId};
 use gtstore_protocol::wire::Message;
@@ -29,9 +28,9 @@ pub(super) struct Links {
     conns: AHashMap<ConnId, Line>,
     /// Queued bytes above which a link is closed.
     queued_max: usize,
-    /// The links that have lately queued a frame of over a quarter of `queued_max`, each with the frame's size in
-    /// bytes and a deadline. Until then, the link's queue may exceed `queued_max` by that size and stay open.
-    long_frames: BTreeMap<Line, (usize, Instant)>,
+    /// The links that have queued a message of over a quarter of `queued_max` since they were last empty, each with the
+    /// bytes of the largest. The link's queue may exceed `queued_max` by that much and stay open.
+    long_frames: BTreeMap<Line, usize>,
 }
 
 impl Links {
@@ -152,6 +151,7 @@ impl Links {
     /// Closes a link and stops redialing.
     pub(super) fn disconnect(&mut self, net: &mut Net, line: Line) -> Option<Input> {
         let dialer = self.lines.remove(&line)?;
+        self.long_frames.remove(&line);
         if let Some(conn) = dialer.any_conn() {
             self.conns.remove(&conn);
             net.close(conn);
@@ -159,23 +159,28 @@ impl Links {
         dialer.conn().map(|_| down(line))
     }
 
-    /// Sends a message if the line is up. Closes one whose backlog is too large.
+    /// The input for the next report on a link that has a backlog.
+    pub(super) fn take_load(&self, net: &mut Net) -> Option<Input> {
+        std::iter::from_fn(|| net.take_load()).find_map(|(conn, load)| match self.line(conn)? {
+            Line::Link(peer, lane) => Some(Input::LinkLoaded { peer, lane, load }),
+            Line::Manager => None,
+        })
+    }
+
+    /// Sends a message if the line is up. Closes one whose backlog is too large. [`Net::ask`] explains the rest.
     pub(super) fn send(
         &mut self,
         net: &mut Net,
         now: Instant,
         line: Line,
         (request, message): (RequestId, &impl Message),
+        ties: impl Fn() -> Vec<u64>,
         may_wait: bool,
     ) -> Option<Input> {
         let conn = self.lines.get(&line)?.conn()?;
         let before = net.queued(conn);
-        if may_wait {
-            net.send_soon(conn, request, message);
-        } else {
-            net.send(conn, request, message);
-        }
-        if self.may_queue(line, before, net.queued(conn), now) {
+        net.ask(conn, (request, message), ties, may_wait);
+        if self.may_queue(line, before, net.queued(conn)) {
             return None;
         }
         net.close(conn);
@@ -184,17 +189,19 @@ impl Links {
     }
 
     /// Whether a line stays open after a message has taken its queue from `before` to `queued` bytes. One large frame
-    /// is allowed beside the cap for a while, or a frame that is larger than the cap could never be sent.
+    /// is allowed beside the cap, or a frame that is larger than the cap could never be sent.
     #[inline]
-    fn may_queue(&mut self, line: Line, before: usize, queued: usize, now: Instant) -> bool {
+    fn may_queue(&mut self, line: Line, before: usize, queued: usize) -> bool {
         let (added, queued_max) = (queued.saturating_sub(before), self.queued_max);
-        if added > queued_max / 4 && before <= queued_max {
-            self.long_frames.retain(|_, (_, until)| now < *until);
-            let until = now.after_ms(LONG_STEP_MS + (added / FRAME_BYTES_PER_MS) as u64);
-            self.long_frames.insert(line, (added, until));
+        if before == 0 && !self.long_frames.is_empty() {
+            self.long_frames.remove(&line);
         }
-        let is_allowed = |&(bytes, until): &(usize, Instant)| now < until && queued <= queued_max + bytes;
-        queued <= queued_max || self.long_frames.get(&line).is_some_and(is_allowed)
+        if added > queued_max / 4 {
+            let largest = self.long_frames.entry(line).or_default();
+            *largest = added.max(*largest);
+        }
+        queued <= queued_max
+            || self.long_frames.get(&line).is_some_and(|&largest| queued <= queued_max + largest)
     }
 }
 
@@ -248,7 +255,8 @@ mod tests {
         let mut links = Links::new(vec!["127.0.0.1:7400".to_owned()], now);
         links.limit_queues(Budget { bytes: 64 << 20 }, Pressure::Scarce);
         assert!(links.queued_max < frame_bytes);
-        assert!(links.may_queue(line, 0, frame_bytes, now));
-        assert!(!links.may_queue(line, frame_bytes, 2 * frame_bytes, now));
+        assert!(links.may_queue(line, 0, frame_bytes));
+        assert!(!links.may_queue(line, frame_bytes, 2 * frame_bytes));
+        assert!(links.may_queue(line, 0, 100) && !links.may_queue(line, links.queued_max, frame_bytes));
     }
 }

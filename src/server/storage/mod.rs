@@ -256,6 +256,7 @@ impl Driver for Process<'_> {
     /// disk as one write.
     fn settle(&mut self, server: &mut Server) -> Result<(), String> {
         self.readers.take_done(|done| self.inputs.push_back(Input::Read(done)));
+        self.inputs.extend(std::iter::from_fn(|| self.links.take_load(&mut server.net)));
         loop {
             self.pass_inputs(server)?;
             if self.node.deadline().is_some_and(|due| due <= server.now.mono) {
@@ -456,6 +457,7 @@ impl Process<'_> {
                     now,
                     Line::Link(*to, *lane),
                     (*request, message),
+                    || message.ties(),
                     *may_wait,
                 ));
             }
@@ -466,7 +468,14 @@ impl Process<'_> {
                 self.inputs.extend(links.disconnect(net, Line::Link(*peer, *lane)));
             }
             Output::Manager(message) => {
-                self.inputs.extend(links.send(net, now, Line::Manager, (RequestId(0), message), false));
+                self.inputs.extend(links.send(
+                    net,
+                    now,
+                    Line::Manager,
+                    (RequestId(0), message),
+                    Vec::new,
+                    false,
+                ));
             }
             Output::ManagerIsSilent => self.inputs.extend(links.leave_manager(net, now)),
             Output::Access(output) => {

@@ -1,7 +1,8 @@
 //! Holds back large values that are returned to a forwarding node, so that other replies do not queue behind them.
 //!
-//! A link is one stream. If hundreds of clients read large values through one node, every write and probe of that node
-//! would wait until all those values have passed. Forwarded requests are answered in any order anyway.
+//! Below level 12 a link is one stream. If hundreds of clients read large values through one node, every write and
+//! probe of that node would wait until all those values have passed. Forwarded requests are answered in any order
+//! anyway. From level 12 on, the link itself lets other replies pass between the parts of a long one.
 //!
 //! If the link is far behind as well, a large answer to a read is dropped, and the read is refused as overload.
 
@@ -28,7 +29,8 @@ impl Relays {
         let (bytes, bytes_max) = (value_bytes(reply), self.budget.cap(HELD_RELAY_BYTES_MAX));
         // Beyond the cap, replies are queued directly. The connection then backs up, and the peer's requests are no
         // longer read.
-        let may_wait = bytes > LARGE_WRITE_BYTES_MIN && self.bytes + bytes <= bytes_max;
+        let may_wait =
+            bytes > LARGE_WRITE_BYTES_MIN && self.bytes + bytes <= bytes_max && !net.sends_parts(conn);
         if may_wait && (self.held.contains_key(&conn) || !has_room(net, conn)) {
             self.bytes += bytes;
             self.held.entry(conn).or_default().push_back((request, reply.clone()));

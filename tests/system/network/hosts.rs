@@ -79,6 +79,17 @@ impl Network {
         run(&format!("ip -n {} link set eth0 down", self.namespace(host)), "").unwrap();
     }
 
+    /// A host sends at most this many Mbit/s from now on. Its queue holds a second, as that of a poor router does.
+    pub fn slow_down(&self, host: usize, mbit: u32) {
+        let shape = format!("root tbf rate {mbit}mbit burst 32k latency 1s");
+        run(&format!("tc -n {} qdisc replace dev eth0 {shape}", self.namespace(host)), "").unwrap();
+    }
+
+    /// The bytes that a host has sent so far.
+    pub fn sent_bytes(&self, host: usize) -> usize {
+        self.start(host, "cat", &["/sys/class/net/eth0/statistics/tx_bytes"]).said.after("").parse().unwrap()
+    }
+
     /// A host hears these others alone; the rest is dropped without a word. Its connections to those of `reset`
     /// end at once, and it gets no new ones.
     pub fn hear_only(&self, host: usize, heard: &[usize], reset: &[usize]) {

@@ -12,4 +12,5 @@ mod hosts;
 mod manual;
 mod open;
 mod secure;
+mod slow;
 mod status;

@@ -176,6 +176,7 @@ family!(ClientReply {
 family!(PeerRequest {
     Introduce,
     Forward,
+    Renew,
     Store,
     Confirm,
     ConfirmChosen,
@@ -218,7 +219,9 @@ family!(PeerRequest {
     Gossip
 });
 family!(
-    PeerReply { Forwarded, Unconfirmed, Returned, Stored, Confirmed, Voted, Frames, Stepped, Scanned, Refused },
+    PeerReply {
+        Forwarded, Unconfirmed, Returned, Delayed, Stored, Confirmed, Voted, Frames, Stepped, Scanned, Refused
+    },
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Sums, Differ, Listing, Objects),
     Reap(ReapReply: Agreed, FenceRaised),

@@ -138,6 +138,14 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("keep", transfer(TransferRole::Fallback(NodeId(61)))),
         ("", PeerRequest::Doubt { place: place() }),
         ("", PeerRequest::Probe { epoch: Epoch(20) }),
+        (
+            "",
+            PeerRequest::Renew {
+                first_sent_us: 7,
+                time_left: TimeLeft { ttl_ms: 1950, sent_us: 90_000 },
+                begin_ms: 400,
+            },
+        ),
         ("", PeerRequest::Busy { owners: vec![NodeId(3), NodeId(260)], ms: 10_000 }),
         ("", PeerRequest::AskAfter { node: NodeId(26) }),
         ("", PeerRequest::AskRedisAddr),
@@ -227,6 +235,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
         ("", PeerReply::Stepped(steps::replies())),
         ("", PeerReply::Scanned(page())),
         ("", PeerReply::Returned),
+        ("", PeerReply::Delayed),
         (
             "",
             PeerReply::Unconfirmed {

@@ -254,6 +254,7 @@ impl World {
             | PeerRequest::Read { .. }
             | PeerRequest::Probe { .. }
             | PeerRequest::Busy { .. }
+            | PeerRequest::Renew { .. }
             | PeerRequest::AskAfter { .. }
             | PeerRequest::Post(_)
             | PeerRequest::AskRedisAddr

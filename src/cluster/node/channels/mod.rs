@@ -128,7 +128,7 @@ impl Channels {
             if link.is_awaited() {
                 env.peers.expect(node, &mut env.base);
             }
-            link.outbound.tick(now, hears(node, env));
+            link.outbound.tick(now, hears(node, env) && !env.is_sending_to(node));
         }
         self.notice_missed_messages(env);
         self.flush(env);

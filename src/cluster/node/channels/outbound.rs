@@ -96,12 +96,13 @@ impl Outbound {
         }
     }
 
-    /// Drops the items that are too old. If the receiver is heard but has not acknowledged in time, prepares a resend.
-    pub(super) fn tick(&mut self, now: Instant, is_heard: bool) {
+    /// Drops the items that are too old. If the receiver has not acknowledged in time, prepares a resend.
+    /// `may_resend` says that it is heard, and that its link no longer carries the first copy.
+    pub(super) fn tick(&mut self, now: Instant, may_resend: bool) {
         while self.items.front().is_some_and(|(at, _)| at.after_ms(CHANNELS_KEPT_MS) <= now) {
             self.drop_first();
         }
-        if is_heard && self.resend_at.is_some_and(|at| at <= now) {
+        if may_resend && self.resend_at.is_some_and(|at| at <= now) {
             self.rewind();
             self.resends += 1;
         }

@@ -44,7 +44,7 @@ impl Peers {
     }
 
     /// Has a peer's silence count only from `until` on.
-    pub fn excuse(&mut self, node: NodeId, until: Instant) {
+    fn excuse(&mut self, node: NodeId, until: Instant) {
         self.peers.entry(node).and_modify(|peer| peer.liveness.excuse(until));
     }
 

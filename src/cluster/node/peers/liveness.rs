@@ -7,10 +7,12 @@
 //!     |                                                    v
 //!     '---- any answer of its own ---- cut off <--one of them hears it--+--nobody does--> down
 //! ```
-//! Only *replies* count, because incoming requests say nothing about the other direction. In the first round of
-//! indirect probes, other nodes may report a reply from just before the failure. In the second, half a second later,
-//! such a reply is usually too old to count. The verdict is local and steers only routing and hints. It is never
-//! final: rounds continue while the silence lasts, and one reply ends it.
+//! Only *replies* count, because incoming requests say nothing about the other direction. The first bytes of a reply
+//! count too, and so does the acknowledgement of bytes on a [loaded](super::loads) link.
+//!
+//! In the first round of indirect probes, other nodes may report a reply from just before the failure. In the second,
+//! half a second later, such a reply is usually too old to count. The verdict is local and steers only routing and
+//! hints. It is never final: rounds continue while the silence lasts, and one reply ends it.
 //!
 //! Requests that wait for a peer cannot wait for that verdict. They have it probed, and leave it once it is
 //! *unresponsive*: a probe has gone unanswered. A peer that is only slow answers probes.

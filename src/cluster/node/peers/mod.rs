@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`liveness`] | the failure detector for one peer |
 //! | [`busy`] | the peers whose silence a long step explains |
+//! | [`loads`] | the links that have a backlog |
 //! | [`neighbours`] | the peers to which links are kept |
 //! | [`distant`] | links to the others, on demand |
 //! | [`rumours`] | how those learn of a death |
@@ -30,6 +31,7 @@ mod gossip;
 mod hedges;
 mod incarnations;
 mod liveness;
+mod loads;
 mod neighbours;
 mod panel;
 mod rumours;
@@ -55,6 +57,7 @@ use hedges::Hedges;
 pub use incarnations::{Incarnations, lives_fault};
 use liveness::Liveness;
 pub use liveness::Next;
+use loads::Backlog;
 use neighbours::Tie;
 pub use panel::Source;
 use panel::Tiers;
@@ -106,6 +109,8 @@ struct Peer {
     /// Until this time the peer is expected to refuse writes, because it has just refused one.
     refuses_until: Instant,
     liveness: Liveness,
+    /// The backlog of the link of each [`Lane`].
+    backlogs: [Backlog; 2],
     distance: Distance,
     /// Another node that has lately reported hearing this peer.
     witness: Option<NodeId>,
@@ -159,6 +164,7 @@ impl Peer {
             passed_over: None,
             refuses_until: Instant::default(),
             liveness: Liveness::new(now),
+            backlogs: Default::default(),
             distance: Distance::default(),
             witness: None,
             heartbeat: Heartbeat::default(),
@@ -287,6 +293,7 @@ impl Peers {
         let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.line != Line::Closed) else {
             return false;
         };
+        peer.backlogs[lane as usize] = Backlog::default();
         match lane {
             Lane::Foreground => {
                 // Even a link that has just connected counts as down until `open` accepts the peer's introduction, the

@@ -4,7 +4,9 @@
 use super::{Peer, Peers};
 use crate::base::Base;
 use crate::io::Lane;
-use crate::limits::{AWAIT_LOOK_MS, DIAL_ROUND_TRIPS, LAPSE_MS, PEER_SILENT_MS, UNRESPONSIVE_MS};
+use crate::limits::{
+    AWAIT_LOOK_MS, DIAL_ROUND_TRIPS, LAPSE_MS, PEER_SILENT_MS, SATURATED_SLACK_MS, UNRESPONSIVE_MS,
+};
 use gtstore_protocol::types::{Health, Instant, NodeId};
 use gtstore_protocol::wire::Vitals;
 use gtstore_protocol::wire::peer::PeerRequest;
@@ -53,10 +55,7 @@ impl Peers {
         if peer.liveness.hurry(now, round_trip_ms) {
             base.notify(node, Lane::Foreground, PeerRequest::Probe { epoch: base.view.epoch() });
         }
-        peer.liveness
-            .unresponsive_at(round_trip_ms)
-            .filter(|&at| at > now)
-            .map_or(look_at, |at| at.min(look_at))
+        peer.unresponsive_at(now).filter(|&at| at > now).map_or(look_at, |at| at.min(look_at))
     }
 
     /// Records how long ago `witness` heard a peer; `None` if it does not hear it either.
@@ -127,7 +126,13 @@ impl Peer {
         self.distance.round_trip_ms() * if self.is_presumed() { 1 + DIAL_ROUND_TRIPS } else { 1 }
     }
 
+    fn unresponsive_at(&self, now: Instant) -> Option<Instant> {
+        let is_saturated = now < self.backlogs[Lane::Foreground as usize].saturated_until;
+        self.liveness
+            .unresponsive_at(self.round_trip_ms() + if is_saturated { SATURATED_SLACK_MS } else { 0 })
+    }
+
     fn is_responsive(&self, now: Instant) -> bool {
-        self.is_well() && self.liveness.unresponsive_at(self.round_trip_ms()).is_none_or(|at| now < at)
+        self.is_well() && self.unresponsive_at(now).is_none_or(|at| now < at)
     }
 }

@@ -32,6 +32,7 @@ mod write;
 
 pub use bundle::Bundles;
 pub use check::Checked;
+pub(crate) use forward::TimeLimits;
 pub use request::ReplyTo;
 pub use scan::{estimate_keys, keys_in_slot};
 pub(crate) use strong::check_room;
@@ -44,7 +45,7 @@ use super::pending::{Event, Owner, RowId};
 use super::replica::WriteName;
 use bounds::Bounds;
 use confirm::{Added, Confirm};
-use forward::Forward;
+use forward::{Forward, Renewals};
 use gtstore_engine::Loaded;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::mutant::Mutant;
@@ -70,6 +71,7 @@ pub struct Requests {
     reads: confirm::Drafts,
     pub strong: Strong,
     transactions: Transactions,
+    pub renewals: Renewals,
     pub lister: Lister,
     pub bounds: Bounds,
     /// Requests that begin once their values have come from the disk.

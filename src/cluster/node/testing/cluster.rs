@@ -1,9 +1,10 @@
 //! Real nodes with one strong shard and the default keyspace, on a network and disks that a test drives.
 //! The test plays the manager.
 //!
-//! Messages and syncs take no time unless they are held. Tables do not spread, and copies are repaired only on request.
+//! Messages and syncs take no time unless they are held, or the links have a bandwidth. Tables do not spread, and
+//! copies are repaired only on request.
 
-use super::{CLUSTER, settled, table};
+use super::{CLUSTER, Wires, settled, table};
 use crate::io::{Input, Lane, Output};
 use crate::{Node, Options};
 use gtstore_engine::testing::SimDisk;
@@ -78,6 +79,7 @@ pub struct Cluster {
     links: BTreeSet<(u32, u32)>,
     in_flight: Vec<(Label, Input)>,
     is_held: fn(Label) -> bool,
+    pub wires: Wires,
     /// Anti-entropy's messages get through.
     pub repairs: bool,
     /// The requests of anti-entropy to compare roots.
@@ -178,6 +180,7 @@ impl Cluster {
             links,
             in_flight,
             is_held: |_| false,
+            wires: Wires::default(),
             repairs,
             comparisons: 0,
             has_arrived,
@@ -310,6 +313,9 @@ impl Cluster {
     /// Advances the clock by `ms` in one step, and then ticks each node whose timer is due.
     pub fn jump(&mut self, ms: u64) {
         self.now_ms += ms;
+        let (arrived, loads) = self.wires.step(|id| self.hosts[&id].runs());
+        self.in_flight.extend(arrived);
+        loads.into_iter().for_each(|(id, load)| self.tell(id, load));
         for id in 1..=self.hosts.len() as u32 {
             let host = &self.hosts[&id];
             if host.runs() && host.node.deadline().is_some_and(|at| at <= self.now().mono) {
@@ -369,6 +375,7 @@ impl Cluster {
     fn set_links(&mut self, links: BTreeSet<(u32, u32)>) {
         let before = std::mem::replace(&mut self.links, links.clone());
         self.in_flight.retain(|&((_, from, to), _)| from == to || links.contains(&(from, to)));
+        self.wires.retain(|from, to| links.contains(&(from, to)));
         for lane in [Lane::Foreground, Lane::Bulk] {
             before
                 .difference(&links)
@@ -392,7 +399,8 @@ impl Cluster {
         let is_dropped = self.drops.contains(&(from, to))
             || (matches!(input, Input::Peer { .. }) && self.drops_requests.contains(&(from, to)));
         if from == to || (self.links.contains(&(from, to)) && !is_dropped) {
-            self.in_flight.push((label, input));
+            let at_once = self.wires.enter(label, input, self.table.level >= Level::TWELVE);
+            self.in_flight.extend(at_once.map(|input| (label, input)));
         }
     }
 
@@ -447,7 +455,8 @@ impl Cluster {
                 };
                 self.send((kind, id, conn.0 as u32), Input::PeerReply { from, request, message });
             }
-            Output::Peer { to, request, message, .. } if self.carries(&message) => {
+            Output::Peer { to, lane, request, message, .. } if self.carries(&message) => {
+                self.wires.note_request(id, request, lane);
                 let kind = match message {
                     PeerRequest::Propose(_) => Kind::Proposal,
                     PeerRequest::Forward { .. } => Kind::Forward,

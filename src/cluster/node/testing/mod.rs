@@ -4,8 +4,10 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a panic here fails the test that has caused it")]
 
 mod cluster;
+mod wires;
 
 pub use cluster::{CALLER, Cluster, Host, KEYSPACE, Kind, Label, STEP_MS};
+pub use wires::Wires;
 
 use crate::Options;
 use gtstore_protocol::mutant::Planted;

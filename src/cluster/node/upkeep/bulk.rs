@@ -6,7 +6,7 @@ use crate::disk_wait::DiskWait;
 use crate::env::Env;
 use crate::io::Lane;
 use crate::limits::{BULK_WAIT_MS_MAX, BULK_WAIT_MS_MIN};
-use crate::pending::{Owner, RowId, Task, Wait};
+use crate::pending::{Owner, RowId, Task, Transit};
 use gtstore_engine::{BulkRead, ColdValues, Loaded, Outline};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, NodeId, Shard};
@@ -83,12 +83,16 @@ pub(super) fn load(values: ColdValues, task: Task, loaded: &Loaded, env: &mut En
 }
 
 /// Sends a message on the bulk lane. The returned row gets the replies, or times out if they take far longer than
-/// the latest ones.
+/// the latest ones. The time in which the lane carries bytes does not count.
 pub(super) fn send(task: Task, to: &[NodeId], message: PeerRequest, env: &mut Env) -> RowId {
     let id = env.base.pending.begin(Owner::Upkeep(task));
     let measured_ms = env.traffic.latencies.bulk_sent(id.into(), env.base.now.mono);
     let timeout_ms = if env.is_planted(Mutant::FixedBulkTimeout) { BULK_WAIT_MS_MIN } else { measured_ms };
-    env.base.pending.wait(id, Wait::until(env.now().after_ms(timeout_ms)));
+    env.base.pending.wait_in_transit(
+        id,
+        Transit { peers: to.to_vec(), lane: Lane::Bulk, timeout_ms },
+        env.now(),
+    );
     for (&peer, message) in to.iter().zip(std::iter::repeat_n(message, to.len())) {
         env.base.send(peer, Lane::Bulk, id, message);
     }

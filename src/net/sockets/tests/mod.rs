@@ -2,6 +2,7 @@
 //! sleeping.
 
 mod crowds;
+mod links;
 mod names;
 mod strangers;
 mod tls;
@@ -201,13 +202,13 @@ fn assert_untouched(side: &Side) {
 #[test]
 fn a_request_that_may_wait_keeps_its_place_and_leaves_by_itself() {
     let (mut server, mut client, _, dialed) = pair();
-    client.net.send_soon(dialed, RequestId(0), &blob(10));
+    client.net.ask(dialed, (RequestId(0), &blob(10)), Vec::new, true);
     client.net.flush_questions();
     assert!(client.net.queued(dialed) > 0);
     client.net.send(dialed, RequestId(1), &blob(10));
     client.net.flush_questions();
     assert_eq!(client.net.queued(dialed), 0);
-    client.net.send_soon(dialed, RequestId(2), &blob(10));
+    client.net.ask(dialed, (RequestId(2), &blob(10)), Vec::new, true);
     assert!(client.net.due().is_some_and(|due| due <= crate::limits::DEFERRED_FOR));
     until(&mut server, &mut client, "all came", |server, _| server.frames().len() == 3);
     assert!(server.frames().iter().map(|frame| frame.request.0).eq(0..3));
@@ -564,7 +565,7 @@ fn large_requests_arrive_in_turn_and_one_that_never_ends_makes_room() {
     until(&mut server, &mut client, "there is room for the second", |server, _| server.frames().len() == 2);
     assert_eq!(server.frames()[0].request, RequestId(2));
     assert_eq!(server.closed().len(), 1, "the first is still waited for");
-    assert!(server.closed()[0].1.contains("did not arrive"));
+    assert!(server.closed()[0].1.contains("bytes of a request arrived within"));
     assert_eq!(server.net.room.due(), None, "its room is not given back");
 }
 

@@ -192,7 +192,9 @@ impl Flights {
         let (mut unsent, mut requests) = (std::mem::take(&mut self.unsent), Vec::new());
         requests.reserve(unsent.len());
         for at in unsent.drain(..) {
-            self.flights[at].attempts.started.get_or_insert(local.now.mono);
+            let attempts = &mut self.flights[at].attempts;
+            attempts.asked = local.now.mono;
+            attempts.started.get_or_insert(local.now.mono);
             match if self.is_halted { Err(Rejection::NoQuorum) } else { self.find_keyspace(at, local.table) }
             {
                 Ok(keyspace) => requests.extend(self.request(at, keyspace, local)),
@@ -334,6 +336,7 @@ impl Flights {
 
     fn pause_or_fail(&mut self, at: usize, reason: Rejection, is_known: bool, local: &Local<'_>) {
         let (Flight { ask, attempts, .. }, now) = (&mut self.flights[at], local.now.mono);
+        attempts.outlast_slow_link(local.node.last_delay());
         if let Some(step_end) = local.node.last_long_step(now) {
             attempts.outlast_long_step(step_end);
         }

@@ -60,7 +60,7 @@ pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
             if cx.session.has_hung_up && cx.session.pipeline.is_empty() {
                 cx.session.stage = Stage::Ended;
             }
-            return cx.session.arriving_since.map(|since| since.after(FRAME_TIMEOUT));
+            return cx.session.arriving_since.map(|(since, _)| since.after(FRAME_TIMEOUT));
         };
         if let Err((request, wake_at)) = start(cx, request) {
             cx.session.next = Some(request);

@@ -128,8 +128,8 @@ pub(super) struct Session {
     pub(super) missing_script: Option<Digest>,
 
     pub(super) decoder: Decoder,
-    /// When the session began to wait for the rest of an incomplete request.
-    pub(super) arriving_since: Option<Instant>,
+    /// When the session began to wait for the next bytes of an incomplete request, and the bytes that it had then.
+    pub(super) arriving_since: Option<(Instant, usize)>,
     /// The session is from before a lapse of its node. It starts nothing more, and ends when its jobs have.
     pub(super) is_let_go: bool,
     /// Since when the session's commands have failed while the node names no master.

@@ -9,6 +9,8 @@ use crate::redis::resp::Fault;
 use crate::redis::run::{Database, Job, JobId};
 use bytes::Bytes;
 use gtstore_protocol::limits::FRAME_TIMEOUT;
+use gtstore_protocol::limits::links::ARRIVING_BYTES_MIN;
+use gtstore_protocol::types::Instant;
 use gtstore_values::call::Call;
 use gtstore_values::table::Flags;
 
@@ -18,16 +20,19 @@ pub(super) type About = ((&'static str, usize), usize);
 /// The next request, if it has arrived.
 pub(super) fn decode(cx: &mut Context<'_>) -> Option<Request> {
     let (session, now) = (&mut *cx.session, cx.now.mono);
-    let since = session.arriving_since.take().unwrap_or(now);
+    let is_slow = |&(_, bytes): &(Instant, usize)| session.decoder.held() < bytes + ARRIVING_BYTES_MIN;
+    let since = session.arriving_since.take().filter(is_slow);
     match session.decoder.next_request() {
         Ok(Some(args)) => Some(match Call::parse_or_name(args) {
             Ok(call) => at_level(cx.host, call),
             Err((reply, name)) => Request::Invalid(reply, name),
         }),
         Ok(None) if session.decoder.held() == 0 => None,
-        Ok(None) if now >= since.after(FRAME_TIMEOUT) => Some(Request::Fault(Fault::TooSlow)),
+        Ok(None) if since.is_some_and(|(since, _)| now >= since.after(FRAME_TIMEOUT)) => {
+            Some(Request::Fault(Fault::TooSlow))
+        }
         Ok(None) => {
-            session.arriving_since = Some(since);
+            session.arriving_since = since.or(Some((now, session.decoder.held())));
             None
         }
         Err(fault) => Some(Request::Fault(fault)),

@@ -7,6 +7,7 @@ mod lapses;
 mod loans;
 mod sentinel;
 mod sentinel_clients;
+mod slow_links;
 mod stage;
 mod tracking;
 mod watches;

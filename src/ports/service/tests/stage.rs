@@ -7,11 +7,12 @@ use crate::gateway::{self, Gateway};
 use crate::redis::session::{self, Order, SentinelOptions, Sessions};
 use crate::redis::{Port, Usage, run};
 use crate::service::{Context, Output, Question, Service};
+use gtstore_node::Options;
 use gtstore_node::io::{self, Input};
 use gtstore_node::testing::{Cluster, STEP_MS, options};
 use gtstore_protocol::http::{Decoder, Part, Request, Response};
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::{Durability, Placement};
+use gtstore_protocol::ring::{Durability, Placement, Table};
 use gtstore_protocol::transport::{NetEvent, RedisEvent, Unsent};
 use gtstore_protocol::types::{ClientId, ConnId, Instant, KeyspaceId, Now};
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,10 +62,16 @@ impl Stage {
 
     /// A stage whose nodes have a planted bug.
     pub(super) fn planted(nodes: u32, planted: Planted) -> Self {
-        let options = gtstore_node::Options { planted, ..options("") };
+        Self::with(nodes, Options { planted, ..options("") }, |_| {})
+    }
+
+    /// Like [`new`](Self::new), with these options, and a table that `change` may adjust.
+    pub(super) fn with(nodes: u32, options: Options, change: impl FnOnce(&mut Table)) -> Self {
+        let planted = options.planted;
         let mut cluster =
             Cluster::begin_with((nodes, nodes.min(3) as u8), Durability::Sync, options, |table| {
                 table.keyspaces.get_mut(&KeyspaceId::FIRST_STRONG).unwrap().name = "redis-0".to_owned();
+                change(table);
             });
         cluster.repairs = true;
         let (sent, ports, received, ended, stalled) = Default::default();
@@ -132,6 +139,12 @@ impl Stage {
     pub(super) fn send(&mut self, client: Client, command: &str) {
         let event = RedisEvent::Bytes(format!("{command}\r\n").as_bytes().into());
         self.raise(client.node, NetEvent::Redis { conn: client.conn, event });
+    }
+
+    /// Sends a Redis command whose words may be long, or have spaces.
+    pub(super) fn send_words(&mut self, client: Client, words: &[&str]) {
+        let lines = Vec::from_iter(words.iter().map(|word| format!("${}\r\n{word}", word.len())));
+        self.send(client, &format!("*{}\r\n{}", words.len(), lines.join("\r\n")));
     }
 
     /// Sends an inline Redis command, and returns what the client [hears](Self::heard) next.

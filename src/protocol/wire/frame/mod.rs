@@ -12,6 +12,7 @@
 //! waiting for bytes that never come. `flags` is zero in this version.
 
 pub mod pack;
+pub mod parts;
 
 use super::Message;
 use super::codec::{Mark, Writer};
@@ -59,6 +60,8 @@ pub enum FrameError {
     BodyChecksum,
     /// In a frame that packs several messages, the index at the end does not match the messages.
     Pack,
+    /// A part of a long message, or an acknowledgement of parts, does not fit those before it.
+    Part,
 }
 
 impl fmt::Display for FrameError {
@@ -71,6 +74,7 @@ impl fmt::Display for FrameError {
             }
             FrameError::BodyChecksum => f.write_str("damaged frame (body checksum)"),
             FrameError::Pack => f.write_str("a pack of messages that does not add up"),
+            FrameError::Part => f.write_str("the parts of a long message do not add up"),
         }
     }
 }

@@ -67,6 +67,18 @@ impl Packer {
         (kind, request): (u8, RequestId),
         write: impl FnOnce(&mut Writer),
     ) {
+        self.add_within(out, (kind, request), usize::MAX, write);
+    }
+
+    /// Like [`add`](Self::add), but a body of over `bytes_max` that is too long for a pack is returned instead.
+    #[inline]
+    pub fn add_within(
+        &mut self,
+        out: &mut Writer,
+        (kind, request): (u8, RequestId),
+        bytes_max: usize,
+        write: impl FnOnce(&mut Writer),
+    ) -> Option<Writer> {
         if self.entries.is_empty() {
             self.start = begin_frame(out);
         }
@@ -80,6 +92,13 @@ impl Packer {
                     self.close(out);
                 }
             }
+            Ok(_) | Err(_) if bytes > bytes_max => {
+                let body = out.cut(before);
+                if self.entries.is_empty() {
+                    out.cut(self.start);
+                }
+                return Some(body);
+            }
             Ok(_) | Err(_) => {
                 if !self.entries.is_empty() {
                     let alone = out.cut(before);
@@ -90,6 +109,7 @@ impl Packer {
                 end_frame(out, self.start, kind, request);
             }
         }
+        None
     }
 
     /// Ends the frame that is open, if there is one.

@@ -33,6 +33,7 @@ type Incarnations = List<{ FORMER_LIVES_MAX + 2 }>;
 messages! {
     PeerRequest {
         0x41 as FORWARD_REQUEST => Forward { time_left, begin_ms, keyspace, only_recalls, relays, confirms, request },
+        0xc5 => Renew { first_sent_us, time_left, begin_ms },
         0x42 => AskSums(keyspaces: List<KEYSPACES_MAX>),
         0x43 as READ => Read { time_left, place, fence, enforced, key: OneKey, kept, digest },
         0x44 => Transfer { role, place, fence, entries: Entries },
@@ -86,6 +87,7 @@ messages! {
         0x7c => Stepped(replies: List<BATCH_REQUESTS_MAX>),
         0x7e => Scanned(page),
         0x7f => Returned,
+        0xc6 => Delayed,
         ..Read(ReadReply),
         ..Compare(CompareReply),
         ..Reap(ReapReply),

@@ -9,6 +9,7 @@ mod reaping;
 mod records;
 mod scan;
 mod step;
+mod ties;
 mod waiters;
 
 pub(super) use encoding::TABLE_KINDS;
@@ -126,6 +127,14 @@ pub enum PeerRequest {
         confirms: bool,
         /// The client's request, with its attempt number updated.
         request: DataRequest,
+    },
+    /// Gives the [`Forward`](Self::Forward) with the same request id new time limits, because its parts are still on
+    /// their way, or it is [delayed](PeerReply::Delayed). It has no reply, and is sent from level 12 on.
+    Renew {
+        /// The time of sending that the `Forward` names. It tells the attempts of one request apart.
+        first_sent_us: u64,
+        time_left: TimeLeft,
+        begin_ms: u32,
     },
     /// Merge these writes, and acknowledge them together once they are durable.
     Store {
@@ -384,6 +393,9 @@ pub enum PeerReply {
     /// The replying node can no longer lead the shard, and hands the forwarded write back. It may have been applied, so
     /// the forwarder must repeat it at another owner.
     Returned,
+    /// The forwarded request waits for bytes that are crossing a slow link. The forwarder may renew its time limits.
+    /// Sent from level 12 on.
+    Delayed,
     /// The writes have been merged, and are durable.
     Stored {
         /// The writes with a special result, by ascending index into the request's records. If all writes were refused

@@ -365,7 +365,15 @@ impl StepRequest {
     /// The approximate encoded size in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let payload = match &self.step {
+        self.address.key.len() + self.step.bytes()
+    }
+}
+
+impl Step {
+    /// The approximate encoded size in bytes, without the step's address.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        match self {
             Step::Peek(part) | Step::Lock { part, .. } => part.bytes(),
             Step::Decide(verdict) => verdict.bytes(),
             Step::Whole { plan, .. } => plan
@@ -375,8 +383,7 @@ impl StepRequest {
                 .map(|(address, part)| address.key.len() + part.bytes())
                 .sum(),
             _ => 0,
-        };
-        self.address.key.len() + payload
+        }
     }
 }
 

@@ -20,10 +20,18 @@
 //! A leader answers no probe while it runs a script, so it gets longer for a request with one: the script would
 //! otherwise hold up two owners at once.
 //!
+//! The time in which the link carries a large request, or large replies, is no reason to try another owner. The
+//! request's time limits are [renewed](renewals) meanwhile. A Redis command also outlasts its deadline while the link
+//! carries bytes, or while its leader says that another link does.
+//!
 //! If this node and the leader are a majority, this node confirms a strong read itself, and the leader asks nobody.
 //!
 //! A write that may have been applied goes on as a further *attempt*. The next coordinator merges it as concurrent, and
 //! never overwrites a write that came between.
+
+mod renewals;
+
+pub use renewals::{Renewals, TimeLimits};
 
 use super::check::Checked;
 use super::noting::{About, command_of};
@@ -33,18 +41,22 @@ use crate::disk_wait::DiskWait;
 use crate::env::Env;
 use crate::io::Lane;
 use crate::limits::{
-    FORWARD_GRACE_MS, FORWARD_HOP_MS, FORWARD_LOOK_MS, LONG_STEP_REPLY_MS, REDIS_SCRIPT_PATIENCE_MS,
+    AWAIT_LOOK_MS, FORWARD_GRACE_MS, FORWARD_HOP_MS, FORWARD_LOOK_MS, LONG_STEP_REPLY_MS,
+    REDIS_SCRIPT_PATIENCE_MS,
 };
 use crate::pending::{Event, Owner, RowId, Wait};
 use gtstore_engine::Loaded;
-use gtstore_protocol::limits::{LONG_STEP_MS, REPLICAS_MAX};
+use gtstore_protocol::limits::links::WHOLE_BYTES_MAX;
+use gtstore_protocol::limits::{LONG_STEP_MS, REPLICAS_MAX, REQUEST_TTL_MS, VALUE_BYTES_MAX};
 use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{Instant, NodeId, Room};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::v1::Payload;
 use gtstore_protocol::wire::client::{
     Action, Command, DataReply, DataRequest, DataResult, Provenance, Rejection, TraceRole, TraceStep, Write,
 };
+use gtstore_protocol::wire::local;
 use gtstore_protocol::wire::peer::{Led, PeerReply, PeerRequest, TimeLeft};
 use gtstore_values::runs::Batch;
 use smallvec::SmallVec;
@@ -64,6 +76,10 @@ pub(super) struct Forward {
     id: RowId,
     phase: Phase,
     started: Instant,
+    /// When the owner that is asked last got the request's time limits, with the request or in a renewal.
+    renewed_at: Instant,
+    /// When the request last got more time because of a slow link, or else when it started.
+    delayed_at: Instant,
     /// What the last coordinator counted. Its `coordinator` is 0 before one has answered.
     by: Provenance,
     sends: u8,
@@ -97,6 +113,14 @@ enum Phase {
     Listening,
 }
 
+/// The time that an owner gets for a request.
+struct Allowance {
+    time_left: TimeLeft,
+    begin_ms: u32,
+    /// When the forwarder gives up on that owner.
+    until: Instant,
+}
+
 impl Request for Forward {
     fn start(&mut self, env: &mut Env) -> Step {
         self.id = env.base.pending.begin(Owner::Requests);
@@ -108,6 +132,12 @@ impl Request for Forward {
             Event::Reply(from, PeerReply::Forwarded(reply)) => self.on_reply(from, reply, env),
             Event::Reply(from, PeerReply::Unconfirmed { reply, shards }) => {
                 self.confirm(from, reply, shards, env)
+            }
+            Event::Reply(from, PeerReply::Delayed) if self.is_asking(from) => {
+                if self.outlast_delay(env) {
+                    self.renew(env);
+                }
+                Step::Wait
             }
             Event::Lost(peer, Lane::Foreground) | Event::Reply(peer, PeerReply::Returned) => {
                 self.silent.retain(|node| *node != peer);
@@ -140,7 +170,11 @@ impl Request for Forward {
             | Phase::Reading { until: at } => at,
             Phase::OwnTurn(_) | Phase::Listening => deadline,
         };
-        Wait { owed_bytes: Some(self.request.payload_bytes()), ..Wait::until(until.min(deadline)) }
+        // The Redis port caps its larger commands itself, and other clients must still be read while those travel.
+        Wait {
+            owed_bytes: Some(self.request.payload_bytes().min(VALUE_BYTES_MAX)),
+            ..Wait::until(until.min(deadline))
+        }
     }
 }
 
@@ -161,6 +195,8 @@ impl Forward {
             id: RowId::default(),
             phase: Phase::Pausing { until: env.now() },
             started: env.now(),
+            renewed_at: env.now(),
+            delayed_at: env.now(),
             by: checked.provenance(NodeId(0), env),
             sends: 0,
             no_room: None,
@@ -284,6 +320,23 @@ impl Forward {
             self.id = env.base.pending.renew(self.id, Owner::Requests);
         }
         self.silent.push(owner);
+        let (now, Allowance { time_left, begin_ms, until }) = (env.now(), self.allowance(owner, env));
+        let check_at = until.min(now.after_ms(FORWARD_LOOK_MS + env.peers.round_trip_ms(owner)));
+        (self.phase, self.renewed_at) = (Phase::Asking { owner, asked_at: now, check_at, until }, now);
+        let message = PeerRequest::Forward {
+            time_left,
+            begin_ms,
+            keyspace: self.checked.place.keyspace,
+            only_recalls: self.checked.only_recalls,
+            relays: relay.is_some(),
+            confirms: self.may_confirm && relay.is_none(),
+            request: self.request.clone(),
+        };
+        env.base.send(owner, Lane::Foreground, self.id, message);
+    }
+
+    /// The time that an owner gets from now on.
+    fn allowance(&self, owner: NodeId, env: &Env) -> Allowance {
         let (now, round_trip_ms) = (env.now(), env.peers.round_trip_ms(owner));
         let left_ms = self.checked.deadline.ms_left(now);
         let half_ms = u64::from(left_ms / 2).max(1);
@@ -295,19 +348,9 @@ impl Forward {
                 now.after_ms(usual_ms.max(FORWARD_HOP_MS + round_trip_ms).min(half_ms))
             }
         };
-        let check_at = until.min(now.after_ms(FORWARD_LOOK_MS + round_trip_ms));
-        self.phase = Phase::Asking { owner, asked_at: now, check_at, until };
         let return_ms = (left_ms / 10).min(FORWARD_GRACE_MS) + round_trip_ms.min(half_ms / 2) as u32;
-        let message = PeerRequest::Forward {
-            time_left: TimeLeft { ttl_ms: left_ms - return_ms, sent_us: now.0 },
-            begin_ms: FORWARD_HOP_MS.min(half_ms) as u32,
-            keyspace: self.checked.place.keyspace,
-            only_recalls: self.checked.only_recalls,
-            relays: relay.is_some(),
-            confirms: self.may_confirm && relay.is_none(),
-            request: self.request.clone(),
-        };
-        env.base.send(owner, Lane::Foreground, self.id, message);
+        let time_left = TimeLeft { ttl_ms: left_ms - return_ms, sent_us: now.0 };
+        Allowance { time_left, begin_ms: FORWARD_HOP_MS.min(half_ms) as u32, until }
     }
 
     fn stays_with_leader(&self, env: &Env) -> bool {
@@ -381,10 +424,10 @@ impl Forward {
     /// third of the request's time. Later it would still begin the request, however little time is left to finish it.
     fn ask_leader_again(&mut self, env: &mut Env) -> Step {
         let now = env.now();
-        let pause_ms = PAUSE_MS.max(now.micros_since(self.started) / 1000 / 4);
+        let pause_ms = PAUSE_MS.max(now.micros_since(self.delayed_at) / 1000 / 4);
         self.phase = Phase::Pausing { until: now.after_ms(pause_ms) };
         self.tried.pop();
-        let is_late = 2 * now.micros_since(self.started) >= self.checked.deadline.micros_since(now);
+        let is_late = 2 * now.micros_since(self.delayed_at) >= self.checked.deadline.micros_since(now);
         if is_late && !self.was_attempted() { self.listen(env) } else { Step::Wait }
     }
 
@@ -402,6 +445,7 @@ impl Forward {
     fn on_due(&mut self, env: &mut Env) -> Step {
         let now = env.now();
         self.outlast_long_step(env);
+        self.follow_link(env);
         if now >= self.checked.deadline {
             return self.fail(env);
         }
@@ -412,14 +456,15 @@ impl Forward {
             // An eventual write must not begin after its own retry. So the forwarder does not try another owner until
             // the time in which this one may begin the write (`begin_ms`) is over.
             let leaves_at =
-                if self.stays_with_leader(env) { asked_at } else { asked_at.after_ms(FORWARD_HOP_MS) };
+                if self.stays_with_leader(env) { asked_at } else { self.renewed_at.after_ms(FORWARD_HOP_MS) };
             let check_at =
                 if until <= leaves_at { until } else { env.peers.expect(owner, &mut env.base).min(until) };
+            let check_at = if self.is_large() { check_at.min(now.after_ms(AWAIT_LOOK_MS)) } else { check_at };
             let is_heard = now < leaves_at || env.hears(owner) || self.may_be_running(asked_at, env);
             let is_stranded = !is_heard && !self.has_alternative(owner, env);
             // The client of a strong write stays with a node that answers, so fail while it still has time to ask
             // another node.
-            if is_stranded && self.is_strong_write() && self.checked.is_half_spent(self.started, now) {
+            if is_stranded && self.is_strong_write() && self.checked.is_half_spent(self.delayed_at, now) {
                 return self.fail(env);
             }
             if now < until && (is_heard || is_stranded) {
@@ -431,12 +476,67 @@ impl Forward {
         self.ask_next(env)
     }
 
+    /// Stays with an owner whose link carries this large request, or replies that may include its answer.
+    fn follow_link(&mut self, env: &mut Env) {
+        let Phase::Asking { owner, .. } = self.phase else { return };
+        let renews = self.is_large()
+            && env.is_sending_to(owner)
+            && env.base.view.level() >= Level::TWELVE
+            && !env.is_planted(Mutant::ForwardWithoutRenewal);
+        let is_receiving = env.now() < env.peers.backlog(owner, Lane::Foreground).receiving_until;
+        if !(renews || is_receiving) || !env.hears(owner) || env.now() >= self.checked.deadline {
+            return;
+        }
+        self.outlast_delay(env);
+        let later = self.allowance(owner, env).until;
+        if let Phase::Asking { until, .. } = &mut self.phase {
+            *until = later.max(*until);
+        }
+        if renews {
+            self.renew(env);
+        }
+    }
+
+    /// Sends the owner that is asked the request's time limits, as they are now.
+    fn renew(&mut self, env: &mut Env) {
+        let Phase::Asking { owner, asked_at, .. } = self.phase else { return };
+        let Allowance { time_left, begin_ms, .. } = self.allowance(owner, env);
+        self.renewed_at = env.now();
+        let renewal = PeerRequest::Renew { first_sent_us: asked_at.0, time_left, begin_ms };
+        env.base.send(owner, Lane::Foreground, self.id, renewal);
+    }
+
+    /// Gives a request of a Redis client its whole time again, and returns whether it has. Other requests keep the
+    /// timeout that their caller has chosen.
+    fn outlast_delay(&mut self, env: &mut Env) -> bool {
+        let is_of_redis = match self.to {
+            ReplyTo::Client { requester, .. } => requester.conn == local::CONN,
+            ReplyTo::Forwarder(_) | ReplyTo::Bundle(_) => is_redis(&self.request),
+        };
+        // If the deadline has passed, this node has stalled, and the client may have gone on elsewhere.
+        let (now, is_awaited) = (env.now(), is_of_redis && env.now() < self.checked.deadline);
+        let (true, Phase::Asking { until, .. }) = (is_awaited, &mut self.phase) else { return false };
+        self.checked.deadline = self.checked.deadline.max(now.after_ms(REQUEST_TTL_MS.into()));
+        (self.delayed_at, env.base.delayed_at, *until) = (now, now, self.checked.deadline);
+        if let ReplyTo::Forwarder(to) = self.to
+            && env.base.view.level() >= Level::TWELVE
+        {
+            env.base.reply(to, PeerReply::Delayed);
+        }
+        true
+    }
+
+    /// Whether the request may travel in parts. Its message is somewhat longer than its key and value.
+    fn is_large(&self) -> bool {
+        self.request.payload_bytes() > WHOLE_BYTES_MAX / 2
+    }
+
     /// Puts the deadline off while the leader is busy with a long step, which may be this request's own.
     fn outlast_long_step(&mut self, env: &Env) {
         let (now, soon) = (env.now(), env.now().after_ms(LONG_STEP_REPLY_MS));
         if let Phase::Asking { owner, until, .. } = &mut self.phase
             && self.checked.deadline < soon
-            && now < self.started.after_ms(LONG_STEP_MS)
+            && now < self.delayed_at.after_ms(LONG_STEP_MS)
             && env.peers.is_busy(*owner, now)
             && is_redis(&self.request)
         {

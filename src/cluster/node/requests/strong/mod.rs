@@ -7,7 +7,7 @@
 //! | [`redis`] | what only Redis and mirrors need: batches, pages, claims and blocked commands |
 //!
 //! This file admits jobs, runs those that are ready, and passes each decision on. [`invariants`] states what holds
-//! between two inputs.
+//! between two inputs, and [`delays`] gives jobs more time while a slow link holds them up.
 //!
 //! # The way of one put
 //!
@@ -50,6 +50,7 @@
 //! | head, page | the register of a large Redis collection; a further register with some of its elements |
 
 mod consensus;
+mod delays;
 mod invariants;
 mod jobs;
 mod redis;
@@ -72,6 +73,7 @@ use consensus::count::{Decision, Proposer};
 use consensus::lead;
 use consensus::settle::Settlements;
 use consensus::sweep::{self, Sweep};
+use delays::Delays;
 use gtstore_engine::{HashedKey, Loaded, Prefetch};
 use gtstore_protocol::limits::{
     LARGE_IN_FLIGHT_BYTES_MAX, PENDING_ROWS_MAX, PREFETCHED_KEYS, REQUEST_TTL_MS, VALUE_BYTES_MAX,
@@ -108,6 +110,7 @@ pub struct Strong {
     /// The pending row that stands for all jobs. Its timer fires at the next check of their deadlines and pauses.
     row: Option<RowId>,
     look_at: Option<Instant>,
+    delays: Delays,
     /// Whether some of the paused jobs wait for a backup to end its hold.
     has_held: bool,
     /// Clients' calls that this node cannot finish. `Requests::seal` takes them, and forwards them to another owner.
@@ -550,6 +553,7 @@ impl Strong {
     /// Other nodes stay with a leader as long as it answers their probes. So a leader that hears no majority hands
     /// their requests back. It also refuses its own clients' writes, while they still have time to ask another node.
     fn look(&mut self, env: &mut Env) {
+        self.apply_renewals();
         let is_any_stranded = std::mem::take(&mut self.leader.rounds.is_stranded);
         let (now, mut next) = (env.now(), Instant(u64::MAX));
         self.jobs.retain(|job| {
@@ -572,7 +576,8 @@ impl Strong {
         self.look_at.take_if(|_| self.jobs.len() == 0 && !self.settlements.is_busy());
         if let Some(until) = self.look_at {
             let row = *self.row.get_or_insert_with(|| pending.begin(Owner::Strong));
-            let (owed_bytes, requests) = (Some(self.jobs.bytes()), self.jobs.count());
+            let (owed_bytes, requests) =
+                (Some(self.jobs.bytes() - self.jobs.excess_bytes()), self.jobs.count());
             pending.wait(row, Wait { until, owed_bytes, fence: None, requests });
         } else if let Some(row) = self.row.take() {
             pending.end(row);

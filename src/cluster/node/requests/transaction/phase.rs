@@ -7,6 +7,7 @@ use crate::env::Env;
 use crate::limits::{AWAIT_LOOK_MS, FORWARD_LOOK_MS, STEP_AGAIN_MS, STEP_PAUSE_MS, STEP_TRIES_MAX};
 use crate::pending::RowId;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
+use gtstore_protocol::limits::links::WHOLE_BYTES_MAX;
 use gtstore_protocol::types::{Instant, NodeId};
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::peer::{Address, PartOp, Step, StepId, StepReply, StepRequest};
@@ -148,7 +149,8 @@ impl Phase {
 
     /// Resends the steps that are due. Even a leader that answers probes is sent repeats, because it drops a step that
     /// is not repeated. The exception is a `Step::Whole`, a complete transaction without locks: after a repeat, a
-    /// refusal would no longer prove that it has had no effect.
+    /// refusal would no longer prove that it has had no effect. Nor is a large step repeated while the link may still
+    /// carry it.
     pub(super) fn on_due(&mut self, outbox: &mut Outbox, env: &mut Env) {
         let now = env.now();
         if now >= self.deadline {
@@ -162,7 +164,9 @@ impl Phase {
                 State::Answered(_) => {}
                 State::Paused => self.send(at, outbox, env),
                 State::Sent(node, sent) => {
-                    let again_at = if writes_whole(&self.steps[at].step) {
+                    let step = &self.steps[at].step;
+                    let is_in_transit = step.bytes() > WHOLE_BYTES_MAX && env.is_sending_to(node);
+                    let again_at = if writes_whole(step) || is_in_transit {
                         self.deadline
                     } else {
                         sent.after_ms(again_ms)

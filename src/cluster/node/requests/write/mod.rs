@@ -32,6 +32,7 @@ use crate::traffic::Served;
 use draft::Draft;
 use fallbacks::Fallback;
 use gtstore_engine::Ticket;
+use gtstore_protocol::limits::links::WHOLE_BYTES_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::quorum::{Tally, Verdict};
 use gtstore_protocol::types::{Dot, Fence, Instant, NodeId, Stamp};
@@ -263,12 +264,18 @@ impl Write {
             return self.advance(Some(Verdict::Reached), env);
         }
         self.answer_unknown(env.now(), env);
-        if self.is_answered() && env.is_planted(Mutant::AwaitSilentOwner) {
+        if self.is_answered() && (self.is_in_transit(env) || env.is_planted(Mutant::AwaitSilentOwner)) {
             self.checked.deadline = env.now().after_ms(SETTLE_MS);
             self.phase = Phase::Answered { until: self.checked.deadline };
             return Step::Wait;
         }
         if self.is_answered() { self.end(env) } else { Step::Wait }
+    }
+
+    /// Whether the records are large, and may still be on their way to an owner. A hint would send them a second time.
+    fn is_in_transit(&self, env: &Env) -> bool {
+        self.records.bytes.len() > WHOLE_BYTES_MAX
+            && self.tally.missing().any(|node| env.is_sending_to(node) && env.hears(node))
     }
 
     /// Answers once the quorum is decided, and ends once no reply is awaited.

@@ -5,7 +5,7 @@ use crate::disk_wait::DiskWait;
 use crate::env::Env;
 use crate::io::Lane;
 use crate::limits::FETCH_MS;
-use crate::pending::{Event, Owner, RowId, Wait};
+use crate::pending::{Event, Owner, RowId, Transit};
 use crate::replica::ballot_of;
 use crate::requests::strong::jobs::cell::{Cell, Cells, State};
 use crate::requests::strong::jobs::ids::CellId;
@@ -36,6 +36,11 @@ struct Fetch {
 impl Takeovers {
     pub fn has(&self, row: RowId) -> bool {
         self.fetches.contains_key(&row)
+    }
+
+    /// Whether a peer has been asked for a register, and has not replied.
+    pub fn awaits(&self, peer: NodeId) -> bool {
+        self.fetches.values().any(|fetch| fetch.awaited.contains(&peer))
     }
 
     /// The keys whose recovery is in this struct's lists: being fetched, ready or deferred. Keys whose recovery waits
@@ -108,7 +113,8 @@ impl Takeovers {
                 PeerRequest::Read { time_left, place, key, digest: None, kept: false, fence, enforced };
             env.base.send(owner, Lane::Foreground, row, read);
         }
-        env.base.pending.wait(row, Wait::until(deadline));
+        let transit = Transit { peers: awaited.clone(), lane: Lane::Foreground, timeout_ms: FETCH_MS };
+        env.base.pending.wait_in_transit(row, transit, env.now());
         self.fetches.insert(row, Fetch { cell: id, ballot, awaited });
     }
 }

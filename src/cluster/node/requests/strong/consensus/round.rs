@@ -8,6 +8,7 @@
 //! because they wait for no disk and need only the fewest owners. A round is sent again until an owner votes or is
 //! found to be down. A proposal times out only if an owner has dropped out of it, because that owner may agree in a
 //! new term. The delay before a resend and the timeout both scale with the duration of recent rounds.
+//! Neither runs while the link to an awaited owner has a backlog, which may hold the first copy.
 
 use super::count::{Count, Decision, Proposer, Turnout};
 use super::dead::RemovalPace;
@@ -16,10 +17,12 @@ use super::prompt::PromptOwners;
 use crate::env::Env;
 use crate::io::{Lane, Output};
 use crate::limits::{
-    BATCH_BYTES_MAX, FORWARD_LOOK_MS, FRAME_BYTES_PER_MS, FRAME_NEWS_MS, FRAME_OVERDUE_MS, PROPOSE_AGAIN_MS,
+    BATCH_BYTES_MAX, FORWARD_LOOK_MS, FRAME_NEWS_MS, FRAME_OVERDUE_MS, LOGGED_BYTES_PER_MS,
+    LONG_STEP_TRANSIT_MS, PROPOSE_AGAIN_MS,
 };
 use crate::pending::{Event, Owner, RowId, Wait};
 use crate::requests::trace::Trace;
+use gtstore_protocol::limits::links::WHOLE_BYTES_MAX;
 use gtstore_protocol::limits::{BATCH_REQUESTS_MAX, LARGE_IN_FLIGHT_BYTES_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::quorum::{Majority, Owners};
@@ -81,6 +84,8 @@ struct Round {
     /// Whether every owner was reachable at the start. If so, none can have lost data after another had voted.
     reached_all: bool,
     started: Instant,
+    /// From when on the votes are waited for: the start, or when the link to an awaited owner last had a backlog.
+    delivered: Instant,
     /// Milliseconds after which a vote is late. It follows the duration of the latest rounds.
     patience_ms: u64,
     again_at: Instant,
@@ -88,8 +93,9 @@ struct Round {
     look_at: Instant,
     /// Whether `again_at` has passed once. A comparison then no longer waits for all owners.
     is_overdue: bool,
-    /// Whether the round is so large that its duration says nothing about other rounds.
-    is_long: bool,
+    bytes: usize,
+    /// Whether the round has suspended the notice of its long step, and must give it again.
+    owes_notice: bool,
     trace: Trace,
 }
 
@@ -129,6 +135,11 @@ impl Rounds {
         self.sent.is_empty()
     }
 
+    /// Whether an undecided round waits for a peer's votes.
+    pub fn awaits(&self, peer: NodeId) -> bool {
+        self.sent.values().any(|round| round.majority.nodes(round.silent()).any(|node| node == peer))
+    }
+
     /// Everyone who awaits a decision, once for each proposal.
     pub fn proposers(&self) -> impl Iterator<Item = Proposer> {
         let drafted = self.drafts.iter().flat_map(|draft| &draft.counts);
@@ -154,6 +165,7 @@ impl Rounds {
             Event::Lost(peer, Lane::Foreground) => round.lost |= round.majority.select(|node| node == peer),
             Event::TableChanged => round.lost |= round.majority.select(|node| !env.reaches(node)),
             Event::Due => {
+                round.follow_links(env);
                 if env.now() >= round.again_at {
                     round.ask_again(id, env);
                 }
@@ -204,7 +216,7 @@ impl Rounds {
                 && (decision.is_carried() || turnout.has_timed_out);
             self.decided.push_back(decision);
         }
-        if is_timed && !round.is_long {
+        if is_timed && round.is_typical() {
             env.traffic.latencies.rounds.note(round.started, env.base.now.mono);
             self.prompt.note(round.majority.nodes(round.voted), round.started, env.now());
         }
@@ -245,14 +257,14 @@ impl Round {
     fn start(id: RowId, draft: Draft, prompt: &PromptOwners, env: &mut Env) -> Self {
         let Draft { class: Class { keyspace, confirms, .. }, majority, proposals, counts, bytes, .. } = draft;
         let is_long = bytes > LARGE_IN_FLIGHT_BYTES_MAX;
-        if let Some(led) = proposals.iter().filter(|_| is_long).find_map(|it| it.shards.first()) {
-            env.announce_busy((keyspace, led.sector));
+        if is_long {
+            announce_busy(&proposals, env);
         }
         let (now, own) = (env.now(), majority.select(|node| node == env.me()));
         let is_traced = counts.iter().any(Count::is_traced);
         let (least_ms, most_ms) = PROPOSE_AGAIN_MS;
         let patience_ms = (env.traffic.latencies.rounds.ms(now) * 3 / 2).clamp(least_ms, most_ms)
-            + if is_long { (bytes / FRAME_BYTES_PER_MS) as u64 } else { 0 };
+            + if is_long { (bytes / LOGGED_BYTES_PER_MS) as u64 } else { 0 };
         let (first, again_at) = match confirms {
             true => (
                 majority.fewest(own, majority.select(|node| env.trusts(node))),
@@ -270,11 +282,13 @@ impl Round {
             asked: own,
             voted: 0,
             started: now,
+            delivered: now,
             patience_ms,
             again_at,
             look_at: now.after_ms(FORWARD_LOOK_MS),
             is_overdue: false,
-            is_long,
+            bytes,
+            owes_notice: false,
             trace: Trace::new(env.me(), now, is_traced),
         };
         if confirms && env.is_planted(Mutant::ReadWithoutConfirm) {
@@ -324,10 +338,36 @@ impl Round {
         // An owner that was away at the start may be back.
         self.lost &= self.asked | self.majority.select(|node| !env.reaches(node));
         let (now, awaited) = (env.now(), self.awaited());
-        env.peers.pass_over_silent(self.majority.nodes(awaited & self.asked), self.started, now);
-        let (waited_us, patience_us) = (now.micros_since(self.started), self.patience_ms * 1000);
+        env.peers.pass_over_silent(self.majority.nodes(self.silent()), self.started, now);
+        let (waited_us, patience_us) = (now.micros_since(self.delivered), self.patience_ms * 1000);
         self.ask(id, if waited_us < patience_us { awaited & !self.asked } else { awaited }, 0, env);
         (self.again_at, self.is_overdue) = (now.after_us(waited_us.max(patience_us)), true);
+    }
+
+    /// Stops the round's clock while the proposals may still be on their way to an awaited owner.
+    fn follow_links(&mut self, env: &mut Env) {
+        let (now, silent) = (env.now(), self.silent() & !self.majority.select(|node| node == env.me()));
+        let backlogs = || self.majority.nodes(silent).map(|node| env.peers.backlog(node, Lane::Foreground));
+        let sending_until = backlogs().map(|backlog| backlog.sending_until).max().unwrap_or_default();
+        let is_far = backlogs().map(|backlog| backlog.far_until).min().is_some_and(|until| now < until);
+        if !env.is_planted(Mutant::ResendBehindFirst) {
+            self.delivered = self.delivered.max(sending_until.min(now));
+        }
+        // Nobody is busy with a frame that is in transit, so an owner that falls silent meanwhile has failed.
+        let suspends_notice = is_far
+            && self.bytes > LARGE_IN_FLIGHT_BYTES_MAX
+            && now >= self.started.after_ms(LONG_STEP_TRANSIT_MS)
+            && !env.is_planted(Mutant::BusyInTransit);
+        match (std::mem::replace(&mut self.owes_notice, suspends_notice), suspends_notice) {
+            (false, true) => env.end_busy(),
+            (true, false) => announce_busy(&self.proposals, env),
+            (false, false) | (true, true) => {}
+        }
+    }
+
+    /// Whether the round's duration says something about other rounds. That of a large one may be all its own bytes.
+    fn is_typical(&self) -> bool {
+        self.bytes <= if self.delivered > self.started { WHOLE_BYTES_MAX } else { LARGE_IN_FLIGHT_BYTES_MAX }
     }
 
     /// Has the silent owners probed. Returns whether the owners that this node hears are too few for a majority.
@@ -346,7 +386,7 @@ impl Round {
             lost: self.lost,
             reached_all: self.reached_all,
             is_overdue: self.is_overdue,
-            has_timed_out: env.now() >= self.started.after_ms(2 * self.patience_ms),
+            has_timed_out: env.now() >= self.delivered.after_ms(2 * self.patience_ms),
         }
     }
 
@@ -375,5 +415,17 @@ impl Round {
 
     fn awaited(&self) -> Owners {
         self.majority.all() & !self.voted & !self.lost
+    }
+
+    /// The awaited owners that have been sent the proposals.
+    fn silent(&self) -> Owners {
+        self.awaited() & self.asked
+    }
+}
+
+/// Tells the peers that the owners are about to log these large proposals.
+fn announce_busy(proposals: &[Proposal], env: &mut Env) {
+    if let Some(shard) = proposals.iter().find_map(|it| Some((it.keyspace, it.shards.first()?.sector))) {
+        env.announce_busy(shard);
     }
 }

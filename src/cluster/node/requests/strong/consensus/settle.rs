@@ -14,8 +14,8 @@ use super::lead::{Leads, Standing, Unsettled};
 use super::round::Rounds;
 use crate::env::Env;
 use crate::io::Lane;
-use crate::limits::{FETCH_MS, FRAME_FETCH_DOUBLINGS_MAX, SETTLED_BYTES_AT_ONCE, SETTLED_PROPOSALS_AT_ONCE};
-use crate::pending::{Event, Owner, RowId, Wait};
+use crate::limits::{FETCH_MS, SETTLED_BYTES_AT_ONCE, SETTLED_PROPOSALS_AT_ONCE};
+use crate::pending::{Event, Owner, RowId, Transit};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Ballot, Key, KeyspaceId, NodeId, SectorId, Term};
 use gtstore_protocol::wire::peer::{
@@ -30,9 +30,6 @@ pub struct Settlements {
     begun: u64,
     /// The requests for frames that are in flight.
     requests: BTreeMap<RowId, FramesRequest>,
-    /// How many of those have timed out since a settlement last succeeded. The frame of a long step may take seconds to
-    /// arrive, and nothing tells its size beforehand, so each timeout doubles the next wait.
-    timeouts: u32,
 }
 
 #[derive(Debug)]
@@ -122,6 +119,11 @@ impl Settlements {
         self.requests.contains_key(&row)
     }
 
+    /// Whether a peer has been asked for frames, and has not replied.
+    pub fn awaits(&self, peer: NodeId) -> bool {
+        self.requests.values().any(|request| request.owner == peer)
+    }
+
     /// Takes up the shards whose elections have found frames, and advances the settlements that are gathering. Returns
     /// whether one of them pauses, and so needs a timer.
     pub fn advance(&mut self, leads: &mut Leads, rounds: &mut Rounds, env: &mut Env) -> bool {
@@ -130,7 +132,7 @@ impl Settlements {
         let mut pauses = false;
         for id in gathering.map(|settlement| settlement.id).collect::<Vec<_>>() {
             let Some(settlement) = self.all.get_mut(&id) else { continue };
-            settlement.ask(&mut self.requests, self.timeouts, env);
+            settlement.ask(&mut self.requests, env);
             let halt = if settlement.open > 0 { Halt::Awaits } else { settlement.go_on(leads, rounds, env) };
             pauses |= halt == Halt::Pauses;
             self.halt(id, halt, leads, env);
@@ -143,10 +145,7 @@ impl Settlements {
         let reply = match (event, self.requests.get(&row)) {
             (Event::Reply(_, reply), _) => Some(reply),
             (Event::Lost(peer, Lane::Foreground), Some(request)) if peer == request.owner => None,
-            (Event::Due, _) => {
-                self.timeouts = FRAME_FETCH_DOUBLINGS_MAX.min(self.timeouts + 1);
-                None
-            }
+            (Event::Due, _) => None,
             (Event::Lost(..) | Event::Loaded(_) | Event::Durable | Event::TableChanged, _) => return,
         };
         env.base.pending.end(row);
@@ -212,9 +211,6 @@ impl Settlements {
         if halt >= Halt::Settled
             && let Some(Settlement { keyspace, terms, .. }) = self.all.remove(&id)
         {
-            if halt == Halt::Settled {
-                self.timeouts = 0;
-            }
             for (sector, term) in terms {
                 leads.end_settling((keyspace, sector), term, halt == Halt::Settled, env);
             }
@@ -237,7 +233,7 @@ impl Settlement {
     }
 
     /// Asks the owners that have reported frames to send them.
-    fn ask(&mut self, requests: &mut BTreeMap<RowId, FramesRequest>, timeouts: u32, env: &mut Env) {
+    fn ask(&mut self, requests: &mut BTreeMap<RowId, FramesRequest>, env: &mut Env) {
         // This node's own frames come first, so that no other owner sends them too.
         while let Some((owner, mut sectors)) =
             self.unasked.remove_entry(&env.me()).or_else(|| self.unasked.pop_first())
@@ -250,19 +246,18 @@ impl Settlement {
                 continue;
             }
             let (row, now) = (env.base.pending.begin(Owner::Strong), env.now());
-            let patience_ms = FETCH_MS.max(2 * env.traffic.latencies.rounds.ms(now)) << timeouts;
-            if timeouts > 0 {
-                // The last request timed out, so the frame may be large, and the owner's other replies would queue
-                // behind it. Do not take the owner's silence for a failure while this request waits.
-                env.peers.excuse(owner, now.after_ms(patience_ms));
-            }
+            let timeout_ms = FETCH_MS.max(2 * env.traffic.latencies.rounds.ms(now));
             env.base.send(
                 owner,
                 Lane::Foreground,
                 row,
                 PeerRequest::Frames { keyspace, sectors: sectors.clone(), known },
             );
-            env.base.pending.wait(row, Wait::until(now.after_ms(patience_ms)));
+            env.base.pending.wait_in_transit(
+                row,
+                Transit { peers: vec![owner], lane: Lane::Foreground, timeout_ms },
+                now,
+            );
             requests.insert(row, FramesRequest { settlement: self.id, owner, sectors });
             self.open += 1;
         }

@@ -192,6 +192,15 @@ impl Call {
         self.checked.deadline = self.checked.deadline.after_ms(LONG_STEP_MS);
     }
 
+    /// Puts the deadline off, unless the call waits for a lock. A long step also keeps its time for being logged.
+    pub fn outlast_delay(&mut self, deadline: Instant) {
+        let deadline = deadline.after_ms(if self.is_long { LONG_STEP_MS } else { 0 });
+        if self.behind != Behind::Lock && deadline > self.checked.deadline {
+            self.last_start = self.last_start.after_us(deadline.micros_since(self.checked.deadline));
+            self.checked.deadline = deadline;
+        }
+    }
+
     /// Whether the call would have the same effect on a blank register as on the key's own, which then need not be
     /// read.
     pub fn overwrites(&self, blank: &Register, rules: &Rules) -> bool {

@@ -111,6 +111,11 @@ impl Flights {
         open.map(|(_, flight)| flight.bytes).sum()
     }
 
+    /// The bytes of the largest proposal that is drafted or proposed, and not decided yet.
+    pub fn largest_bytes(&self) -> usize {
+        self.iter().filter(|(_, it)| it.kind != Kind::Merge).map(|(_, it)| it.bytes).max().unwrap_or(0)
+    }
+
     #[inline]
     pub fn add_job(&mut self, flight: FlightId, id: JobId, job: &Job) {
         self.all[flight].jobs.push(id);

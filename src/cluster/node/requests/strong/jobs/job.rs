@@ -16,6 +16,7 @@ use crate::requests::bounds::note_evicted;
 use crate::requests::request::ReplyTo;
 use crate::requests::strong::consensus::count::Decision;
 use gtstore_engine::HashedKey;
+use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::types::{Instant, Key, Shard};
 use gtstore_protocol::wire::client::{Action, Provenance, Rejection};
 use gtstore_protocol::wire::peer::{Led, PeerReply, Step, StepReply};
@@ -47,6 +48,7 @@ pub struct Jobs {
     /// The number of jobs for clients' requests and transactions' steps. `bytes` is the sum of their sizes.
     count: usize,
     bytes: usize,
+    excess_bytes: usize,
 }
 
 /// A job on several keys that holds back the later writes of its group, until it runs again.
@@ -121,6 +123,12 @@ impl Jobs {
         self.bytes
     }
 
+    /// The sum of what jobs have beyond `VALUE_BYTES_MAX` each. It is no reason to stop reading from clients, because
+    /// each Redis port caps its large commands itself, and small requests pass them.
+    pub fn excess_bytes(&self) -> usize {
+        self.excess_bytes
+    }
+
     /// The number of all jobs.
     pub fn len(&self) -> usize {
         self.all.len()
@@ -132,6 +140,10 @@ impl Jobs {
 
     pub fn iter(&self) -> impl Iterator<Item = &Job> {
         self.all.iter().map(|(_, job)| job)
+    }
+
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Job> {
+        self.all.iter_mut().map(|(_, job)| job)
     }
 
     pub fn get(&self, id: JobId) -> Option<&Job> {
@@ -151,6 +163,7 @@ impl Jobs {
         };
         if let Some(bytes) = work.owed_bytes() {
             (self.count, self.bytes) = (self.count + 1, self.bytes + bytes);
+            self.excess_bytes += bytes.saturating_sub(VALUE_BYTES_MAX);
         }
         self.arrivals += 1;
         let id = JobId { rank, arrival: self.arrivals, slot: self.all.vacant_key() as u32 };
@@ -189,6 +202,7 @@ impl Jobs {
         let job = self.all.remove(id.slot as usize);
         if let Some(bytes) = job.work.owed_bytes() {
             (self.count, self.bytes) = (self.count - 1, self.bytes - bytes);
+            self.excess_bytes -= bytes.saturating_sub(VALUE_BYTES_MAX);
         }
         if let Work::Step(step) = &job.work {
             self.steps.remove(&(job.hash, step.to));

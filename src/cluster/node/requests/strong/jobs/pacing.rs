@@ -68,7 +68,11 @@ impl Pacing {
         if reply_bytes.max(job.reads.bytes) > POOL_BYTES_FREE || job.reads.share.is_some() {
             // A write's registers stay in its proposal.
             let bytes = if job.is_read() { reply_bytes } else { reply_bytes.max(job.reads.bytes) };
-            let taken = bytes * copies(job);
+            // A long step has been checked against the free memory. Its frame may be in transit for minutes, in which
+            // the other jobs need a part of the pool.
+            let is_long = matches!(&job.work, Work::Call(call) if call.is_long);
+            let taken =
+                (bytes * copies(job)).min(if is_long { env.base.pool_bytes_max / 2 } else { usize::MAX });
             job.reads.release();
             job.reads.share = (bytes > POOL_BYTES_FREE).then(|| self.pool.take(taken));
         }

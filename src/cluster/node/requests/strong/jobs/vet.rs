@@ -9,6 +9,7 @@ use super::step::StepRequester;
 use crate::env::Env;
 use crate::requests::strong::Strong;
 use crate::traffic::Level;
+use gtstore_protocol::limits::links::WHOLE_BYTES_MAX;
 use gtstore_protocol::limits::{LARGE_IN_FLIGHT_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::wire::client::{Action, Rejection};
@@ -73,9 +74,11 @@ impl Strong {
             && job.has_action(Action::adds_value)
             && !env.is_planted(Mutant::BoundByHandAlone);
         if self.cautions.has_large && !job.is_read() {
+            // A small write passes the largest proposal, on the links too, and their queues have room for that one.
             let bytes = flights.bytes(|_| true);
+            let ahead_bytes = if job.is_large() { bytes } else { bytes - flights.largest_bytes() };
             (self.cautions.has_large, waits) =
-                (bytes > VALUE_BYTES_MAX, waits || bytes > LARGE_IN_FLIGHT_BYTES_MAX);
+                (bytes > VALUE_BYTES_MAX, waits || ahead_bytes > LARGE_IN_FLIGHT_BYTES_MAX);
         }
         let writable = env.replica.engine.writable_bytes().filter(|_| job.waits_for_compaction());
         waits |= writable.is_some_and(|writable| flights.bytes(|_| true) as u64 >= writable);
@@ -99,6 +102,15 @@ impl Strong {
 }
 
 impl Job {
+    /// Whether the job is known to change so much that its proposal will travel in parts.
+    fn is_large(&self) -> bool {
+        match &self.work {
+            Work::Call(call) => call.is_long || call.bytes > WHOLE_BYTES_MAX,
+            Work::Step(step) => step.bytes > WHOLE_BYTES_MAX,
+            Work::Rewrite(_) | Work::Reclaim(..) => false,
+        }
+    }
+
     /// Whether the job is a client's request or a transaction's step, and not upkeep. Such jobs are refused in a shard
     /// that has lost a majority of its copies. That includes the steps that end a transaction, because the
     /// transaction's record may have been lost with those copies.
