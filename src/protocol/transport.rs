@@ -110,6 +110,17 @@ pub struct Load {
     pub is_far_from_end: bool,
 }
 
+/// What has become of the replies that were given to a Redis client's connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Delivery {
+    /// The client's machine has acknowledged all but this many bytes.
+    Unacknowledged(usize),
+    /// The client had closed its socket when a reply arrived.
+    Refused,
+    /// The connection is closed or reset, and the kernel no longer says what has arrived.
+    Unknown,
+}
+
 /// What to do with a Redis client's further bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flow {

@@ -134,7 +134,7 @@ impl Server {
     /// Queues this turn's output on the connections: the batches of changes for watchers, and the Redis replies.
     pub(crate) fn queue_replies(&mut self) {
         self.call(Service::end_turn);
-        self.service.check_deliveries(self.now.mono, |conn| self.net.unacknowledged(conn));
+        self.service.check_deliveries(self.now.mono, |conn| self.net.delivery(conn));
         self.service.flush(|conn, replies, action| match action {
             ConnAction::Read => self.net.send_redis(conn, replies, Flow::Reads),
             ConnAction::Wait => self.net.send_redis(conn, replies, Flow::Waits),

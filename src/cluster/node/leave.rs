@@ -57,7 +57,7 @@ impl Node {
             self.report();
         } else {
             // A further signal does not wait for loans.
-            self.env.base.is_stopping |= self.is_winding_down();
+            self.env.base.is_stopping |= self.is_stop_pending();
             self.stop();
         }
     }

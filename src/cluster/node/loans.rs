@@ -16,6 +16,8 @@ pub(super) struct WindingDown {
     since: Option<Instant>,
     /// Whether the peers have been told of the stop.
     pub(super) is_announced: bool,
+    /// Whether some strong shard will have no majority once the peers that have announced their stop are gone.
+    loses_majority: bool,
     /// Whether the Redis port has loans to settle.
     pub(super) is_lending: bool,
 }
@@ -47,16 +49,21 @@ impl Node {
     #[must_use]
     pub fn last_failure_of_peer(&self, now: Instant) -> Option<Instant> {
         let peers = &self.env.peers;
-        let failed = peers
-            .all()
-            .filter(|&peer| peers.health(peer) != Health::Up && !peers.heartbeat(peer).is_stopping);
+        let failed =
+            peers.all().filter(|&peer| peers.health(peer) != Health::Up && !peers.heartbeat(peer).will_stop);
         let silent_ms = failed.filter_map(|peer| peers.silent_ms(peer, now)).min()?;
         Some(Instant(now.0.saturating_sub(u64::from(silent_ms) * 1000)))
     }
 
-    /// Whether the node is about to stop. Its Redis port must then start no pop, and settle its loans.
+    /// Whether the node will soon be unable to settle loans, because it or a peer that it needs is about to stop. Its
+    /// Redis port must then start no pop.
     #[must_use]
     pub fn is_winding_down(&self) -> bool {
+        self.winding.since.is_some() || self.winding.loses_majority
+    }
+
+    /// Whether the node has been told to stop, and has put that off.
+    pub(super) fn is_stop_pending(&self) -> bool {
         self.winding.since.is_some()
     }
 
@@ -75,10 +82,24 @@ impl Node {
     /// Begins the stop that was put off, if its time has come. The node waits briefly for the loans of other nodes too,
     /// because those may have been told to stop at the same moment, and need a majority.
     pub(super) fn wind_down(&mut self) {
+        if self.winding.is_lending || self.winding.loses_majority {
+            self.winding.loses_majority = self.will_lose_majority();
+        }
         let Some(deadline) = self.winding.deadline() else { return };
         let has_loans = self.winding.is_lending || self.loans(None).next().is_some();
         if self.env.base.is_stopping || !has_loans || self.env.now() >= deadline {
             (self.env.base.is_stopping, self.winding.since) = (true, None);
         }
+    }
+
+    fn will_lose_majority(&self) -> bool {
+        let env = &self.env;
+        let is_going = |peer| env.peers.heartbeat(peer).will_stop && env.reaches(peer);
+        env.peers.all().any(is_going)
+            && env.base.view.strong_groups().any(|shard| {
+                let majority = env.base.view.majority(shard);
+                let staying = majority.select(|node| env.reaches(node) && !is_going(node));
+                env.reaches_majority(shard) && !majority.decides(staying, 0)
+            })
     }
 }

@@ -72,7 +72,7 @@ impl Node {
             vitals: self.vitals(),
             is_behind: self.env.is_behind,
             is_apart: self.env.is_known_apart(),
-            is_stopping: self.winding.is_announced,
+            will_stop: self.winding.is_announced,
         }
     }
 

@@ -13,11 +13,11 @@ use super::unauthenticated::Quota;
 use super::{Flow, Net, NetEvent, RedisEvent, lookup};
 use crate::limits::{REDIS_DISMISSED_FOR, REDIS_LINGER, REDIS_UNSENT_BYTES_MAX};
 use crate::platform::Platform;
-use gtstore_protocol::transport::Unsent;
+use gtstore_protocol::transport::{Delivery, Unsent};
 use gtstore_protocol::types::ConnId;
 use gtstore_protocol::wire::codec::Writer;
 use mio::net::TcpStream;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::net::SocketAddr;
 use std::time::Instant;
 
@@ -80,16 +80,24 @@ impl Net {
         self.send_redis(conn, replies, Flow::Ends)
     }
 
-    /// How many of the bytes that were queued for a Redis client its machine has not acknowledged; `None` if the
-    /// connection is closed or reset. With TLS the number may be too high, but it is 0 once all has arrived. Where the
-    /// kernel does not say, only the bytes that it has not taken count.
-    pub fn unacknowledged(&mut self, conn: ConnId) -> Option<usize> {
-        let found = lookup(&mut self.conns, conn)?;
-        let Phase::Redis(Redis { local, .. }) = found.phase else { return None };
+    /// What has become of the replies that were queued for a Redis client. With TLS the count of unacknowledged bytes
+    /// may be too high, but it is 0 once all has arrived. Where the kernel does not say, only the bytes that it has not
+    /// taken count.
+    pub fn delivery(&mut self, conn: ConnId) -> Delivery {
+        let Some(found) = lookup(&mut self.conns, conn) else { return Delivery::Unknown };
+        let Phase::Redis(Redis { local, .. }) = found.phase else { return Delivery::Unknown };
+        let socket = &found.stream.socket;
         let in_kernel = self.send_queues.bytes(Platform::current(), local, found.peer);
-        let in_kernel = in_kernel.or_else(|| found.stream.socket.peer_addr().ok().map(|_| 0))?;
-        // A session of TLS does not say how much it holds, so none of the replies can count as arrived.
-        Some(if found.stream.has_unsent() { usize::MAX } else { found.queued() + in_kernel })
+        match in_kernel.or_else(|| socket.peer_addr().ok().map(|_| 0)) {
+            // A session of TLS does not say how much it holds, so none of the replies can count as arrived.
+            Some(_) if found.stream.has_unsent() => Delivery::Unacknowledged(usize::MAX),
+            Some(bytes) => Delivery::Unacknowledged(found.queued() + bytes),
+            // A reset is reported as a broken pipe only if it has followed the client's orderly close.
+            None => match socket.take_error() {
+                Ok(Some(error)) if error.kind() == ErrorKind::BrokenPipe => Delivery::Refused,
+                Ok(_) | Err(_) => Delivery::Unknown,
+            },
+        }
     }
 
     pub(super) fn take_in_redis(&mut self, mut socket: TcpStream, peer: SocketAddr) {

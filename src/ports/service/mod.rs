@@ -42,7 +42,7 @@ use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::secret::Secret;
-use gtstore_protocol::transport::{NetEvent, RedisEvent, Unsent};
+use gtstore_protocol::transport::{Delivery, NetEvent, RedisEvent, Unsent};
 use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::activity::ActivityReply;
@@ -413,18 +413,13 @@ impl Service {
         });
     }
 
-    /// Lets the Redis sessions ask the sockets what has reached their clients, as in
-    /// [`Sessions::check_deliveries`](redis::session::Sessions::check_deliveries). The reply to an HTTP request has
-    /// arrived once its visit has it.
-    pub fn check_deliveries(
-        &mut self,
-        now: Instant,
-        mut unacknowledged: impl FnMut(ConnId) -> Option<usize>,
-    ) {
+    /// Lets the Redis sessions ask what has reached their clients, as in
+    /// [`Sessions::check_deliveries`](redis::session::Sessions::check_deliveries).
+    pub fn check_deliveries(&mut self, now: Instant, mut at_socket: impl FnMut(ConnId) -> Delivery) {
         if let Some(redis) = &mut self.redis {
-            redis
-                .sessions
-                .check_deliveries(now, |conn| if Visits::owns(conn) { None } else { unacknowledged(conn) });
+            let delivery =
+                |conn| if Visits::owns(conn) { self.visits.delivery(conn) } else { at_socket(conn) };
+            redis.sessions.check_deliveries(now, delivery);
         }
     }
 

@@ -325,7 +325,7 @@ fn saying(first: u32) -> Heartbeat {
         vitals: vitals(first),
         is_behind: false,
         is_apart: false,
-        is_stopping: false,
+        will_stop: false,
     }
 }
 

@@ -268,7 +268,7 @@ impl World {
         let Some(ports) = &mut self.procs[proc.0].ports else { return };
         ports.lapses = lapses;
         let mut closed = Vec::new();
-        ports.service.check_deliveries(now.mono, |conn| self.sockets.unacknowledged(conn));
+        ports.service.check_deliveries(now.mono, |conn| self.sockets.delivery(conn));
         ports.service.flush(|conn, replies, action| {
             let mut bytes = std::mem::take(replies).into_bytes();
             while !bytes.is_empty() {

@@ -9,7 +9,7 @@ use crate::resp;
 use gtstore_node::Lapses;
 use gtstore_protocol::certificate::Proof;
 use gtstore_protocol::http::Response;
-use gtstore_protocol::transport::{AuthEvent, NetEvent, RedisEvent};
+use gtstore_protocol::transport::{AuthEvent, Delivery, NetEvent, RedisEvent};
 use gtstore_protocol::types::{ClientId, ClusterId, ConnId, Incarnation, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::client::ClientReply;
@@ -86,10 +86,14 @@ impl Sockets {
         }
     }
 
-    /// The bytes of replies that have not reached a Redis client; `None` if its connection is closed.
-    pub(super) fn unacknowledged(&self, conn: ConnId) -> Option<usize> {
-        let socket = self.get(conn).filter(|socket| !socket.is_closed)?;
-        Some(socket.delayed.as_ref().map_or(0, |delayed| delayed.1))
+    /// What a kernel would say of a Redis client's replies. One that has replies delayed closes in an orderly way.
+    pub(super) fn delivery(&self, conn: ConnId) -> Delivery {
+        let Some(socket) = self.get(conn) else { return Delivery::Unknown };
+        match socket.delayed.as_ref().map_or(0, |delayed| delayed.1) {
+            bytes if !socket.is_closed => Delivery::Unacknowledged(bytes),
+            0 => Delivery::Unknown,
+            _ => Delivery::Refused,
+        }
     }
 
     /// What TLS would know about an open connection. No client shows a certificate.

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::relay::Served;
 use gtstore_values::reply::Reply;
+use gtstore_values::table::Flags;
 
 const TOO_LARGE: &str = "TOOLARGE the command has run, but its reply does not fit the response; ask for less";
 
@@ -26,6 +27,8 @@ pub(super) struct Dialogue {
     attempts: usize,
     /// The JSON of the replies so far, separated by commas.
     json: String,
+    /// Whether the reply to a pop has not fitted the response.
+    pub(super) is_cut: bool,
 }
 
 /// Which reply the session sends next.
@@ -52,7 +55,7 @@ pub(super) enum Step {
 
 impl Dialogue {
     pub(super) fn new(pipeline: Pipeline) -> Self {
-        Self { pipeline, awaited: Awaited::Watch, attempts: 0, json: String::new() }
+        Self { pipeline, awaited: Awaited::Watch, attempts: 0, json: String::new(), is_cut: false }
     }
 
     pub(super) fn begin(&mut self) -> Step {
@@ -75,6 +78,8 @@ impl Dialogue {
                     // A short reply always fits, so that the results of writes are not lost.
                     let reply =
                         replies.json(bytes_max.saturating_sub(self.json.len()).max(4 * TOO_LARGE.len()));
+                    let is_pop = self.pipeline.commands.get(at)?.spec.flags.has(Flags::POPS);
+                    self.is_cut |= is_pop && reply.is_none();
                     self.json += &reply.unwrap_or_else(|| Token::Error(TOO_LARGE).json());
                     if at + 1 == self.pipeline.commands.len() {
                         return Some(Step::End(Served::Json(

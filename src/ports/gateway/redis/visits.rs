@@ -14,6 +14,7 @@ use crate::redis::session::{ConnAction, Sessions};
 use gtstore_access::{Caller, Role};
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::ring::Table;
+use gtstore_protocol::transport::Delivery;
 use gtstore_protocol::types::{ConnId, Instant, RequestId};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::relay::{Posted, Served};
@@ -78,9 +79,11 @@ impl Visits {
                 Step::Say(bytes) => sessions.receive(conn, bytes.into()),
                 Step::Respond(served) => self.served.extend(visit.name.take().zip(Some(served))),
                 Step::End(served) => {
+                    let is_cut = matches!(&visit.purpose, Purpose::Pipeline(dialogue) if dialogue.is_cut);
+                    let is_whole = matches!(served, Served::Json(_)) && !is_cut;
                     self.served.extend(visit.name.zip(Some(served)));
                     self.visits.remove(&conn);
-                    sessions.end_visit(conn);
+                    sessions.end_visit(conn, is_whole);
                 }
             }
         }
@@ -101,6 +104,11 @@ impl Visits {
         let end = (!matches!(action, ConnAction::Read | ConnAction::Wait))
             .then(|| cut_short("the session was closed"));
         self.steps.extend(step.into_iter().chain(end).map(|step| (conn, step)));
+    }
+
+    /// What has become of a session's replies. None has reached the client before the response does.
+    pub(crate) fn delivery(&self, conn: ConnId) -> Delivery {
+        if self.visits.contains_key(&conn) { Delivery::Unacknowledged(usize::MAX) } else { Delivery::Refused }
     }
 
     #[inline]

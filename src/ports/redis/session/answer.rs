@@ -28,7 +28,6 @@ pub(super) fn land_all(cx: &mut Context<'_>) {
         while let Some((pending, outcome)) = cx.session.pipeline.pop() {
             cx.shared.keys_in_flight -= pending.reach.keys();
             land(cx, pending, outcome);
-            loans::note_written(cx);
         }
         if cx.session.parked.take_if(|_| cx.session.stage.drops_requests() || cx.session.is_let_go).is_none()
         {
@@ -79,8 +78,10 @@ fn land(cx: &mut Context<'_>, pending: PendingJob<Then>, outcome: Outcome) {
         Then::Blocked => {}
         Then::Answer | Then::Rest | Then::Watch | Then::Learn(_) => refusals::note(cx, command.0, &reply),
     }
-    if matches!(then, Then::Exec(_) | Then::Blocked) {
-        loans::land_all(cx, &reply, matches!(then, Then::Exec(_)));
+    match then {
+        Then::Exec(_) => loans::on_exec(cx, &reply),
+        Then::Blocked => loans::on_reply(cx, &reply),
+        Then::Answer | Then::Rest | Then::Watch | Then::Learn(_) => {}
     }
     cx.session.has_failed_watch |= matches!((&then, &reply), (Then::Watch, Reply::Error(_)));
     let reply = match (then, reply) {
@@ -96,6 +97,7 @@ fn land(cx: &mut Context<'_>, pending: PendingJob<Then>, outcome: Outcome) {
         (Then::Answer | Then::Rest | Then::Watch | Then::Learn(_) | Then::Exec(_), reply) => reply,
     };
     answer_all(cx, took_us, std::iter::once((command.0, reply)));
+    loans::note_written(cx);
 }
 
 /// Closes the connection once its replies are sent, because the last one may lack data that its command has consumed.
@@ -137,7 +139,8 @@ fn land_commands(
         Some((commands.pop()?, reply))
     });
     answer_all(cx, took_us, named);
-    popped.iter().for_each(|reply| loans::land(cx, reply));
+    popped.iter().for_each(|reply| loans::on_reply(cx, reply));
+    loans::note_written(cx);
     refused.into_iter().for_each(|refused| refused.count(cx));
     if commands.is_empty() {
         return cx.shared.recycle(commands);

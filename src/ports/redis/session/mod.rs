@@ -67,7 +67,7 @@ use gtstore_access::{Caller, Refusal};
 use gtstore_protocol::limits::FRAME_BYTES_FREE;
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::transport::Unsent;
+use gtstore_protocol::transport::{Delivery, Unsent};
 use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::hello::Login;
@@ -167,8 +167,12 @@ impl Sessions {
     }
 
     /// Ends the session of an HTTP request. Commands that it has not started never run.
-    pub(crate) fn end_visit(&mut self, conn: ConnId) {
+    /// `is_whole` says that the response has all their replies.
+    pub(crate) fn end_visit(&mut self, conn: ConnId, is_whole: bool) {
         self.update(conn, |session| {
+            if is_whole {
+                session.loans.on_response();
+            }
             session.drop_requests();
             session.stage = Stage::Killed;
         });
@@ -208,17 +212,18 @@ impl Sessions {
     pub fn receive(&mut self, conn: ConnId, bytes: BytesMut) {
         self.update(conn, |session| {
             session.decoder.extend(bytes);
-            session.loans.on_input();
+            session.loans.on_input(!session.pipeline.is_empty() || session.blocked.is_some());
         });
     }
 
     /// Lets all clients go, because they may have gone on at another node. There, a late command would undo their newer
     /// writes, or pop an element that nobody gets. A session starts nothing more, and ends when its jobs have. Those
-    /// that can only listen or ask for the master stay.
+    /// that ask for the master stay, and so do subscribers while they can only listen.
     pub fn let_clients_go(&mut self) {
         for session in self.sessions.values_mut() {
             let only_listens = session.subscriber.only_listens(session.choices.protocol);
-            if !(session.is_sentinel || (only_listens && !session.has_arrived())) {
+            session.is_spared = only_listens && !session.has_arrived() && !session.is_sentinel;
+            if !(session.is_sentinel || session.is_spared) {
                 session.is_let_go = true;
                 self.shared.wake(session);
             }
@@ -229,7 +234,7 @@ impl Sessions {
     pub fn end_input(&mut self, conn: ConnId) {
         self.update(conn, |session| {
             session.has_hung_up = true;
-            loans::on_end_of_input(session);
+            session.loans.on_end_of_input();
         });
     }
 
@@ -338,17 +343,12 @@ impl Sessions {
         self.shared.jobs.drain(..)
     }
 
-    /// Finds out which replies with popped elements have reached their clients. `unacknowledged` says how many bytes of
-    /// a connection's replies the client's machine has not acknowledged, or `None` if the connection is gone. Call this
-    /// before each [`flush`](Self::flush).
-    pub fn check_deliveries(
-        &mut self,
-        now: Instant,
-        mut unacknowledged: impl FnMut(ConnId) -> Option<usize>,
-    ) {
+    /// Finds out which replies with popped elements have reached their clients, by asking about their connections. Call
+    /// this before each [`flush`](Self::flush).
+    pub fn check_deliveries(&mut self, now: Instant, mut delivery: impl FnMut(ConnId) -> Delivery) {
         while let Some(conn) = self.shared.lender.unchecked.pop() {
             if let Some(session) = self.sessions.get_mut(&conn) {
-                self.shared.lender.on_check(session, unacknowledged(conn), now);
+                self.shared.lender.on_check(session, delivery(conn), now);
                 self.shared.wake(session);
             }
         }
@@ -366,7 +366,7 @@ impl Sessions {
         self.shared.lender.borrowers > 0
     }
 
-    /// Holds pops back while the node is about to stop, so that no new loans arise.
+    /// Holds pops back while the node winds down, so that no new loans arise.
     #[inline]
     pub(super) fn wind_down(&mut self, is_winding_down: bool) {
         if std::mem::replace(&mut self.shared.lender.is_winding_down, is_winding_down) != is_winding_down {
@@ -403,7 +403,7 @@ impl Sessions {
             let is_kept = is_held || (session.corked_until.is_some() && session.stage == Stage::Open);
             let replies = if is_kept { &mut Writer::default() } else { &mut session.out };
             let (added, Unsent { bytes, is_backed_up }) = (replies.len(), send(conn, replies, action));
-            session.loans.given_bytes += if action == ConnAction::Close { 0 } else { added as u64 };
+            session.loans.on_output(if action == ConnAction::Close { 0 } else { added });
             let is_over = session.stage != Stage::Open;
             if session.subscriber.overflows(added, bytes, session.out.len(), self.shared.budget) && !is_over {
                 log::warn!(

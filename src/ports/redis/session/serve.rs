@@ -49,6 +49,11 @@ pub(super) fn serve(cx: &mut Context<'_>) -> Option<Instant> {
     tracking::deliver(cx, cx.session.out.len() > written);
     redirect::renew(cx);
     while cx.session.stage == Stage::Open && !cx.session.is_let_go {
+        if cx.session.is_spared && !cx.session.subscriber.only_listens(cx.session.choices.protocol) {
+            cx.session.is_let_go = true;
+            cx.shared.wake(cx.session);
+            return None;
+        }
         if cx.session.blocked.is_some() {
             return blocked::due(cx);
         }

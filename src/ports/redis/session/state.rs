@@ -132,6 +132,8 @@ pub(super) struct Session {
     pub(super) arriving_since: Option<(Instant, usize)>,
     /// The session is from before a lapse of its node. It starts nothing more, and ends when its jobs have.
     pub(super) is_let_go: bool,
+    /// The session was only a subscriber at a lapse. It is let go as soon as it could write.
+    pub(super) is_spared: bool,
     /// Since when the session's commands have failed while the node names no master.
     pub(super) refused_since: Option<Instant>,
     /// The numbered database of the last job, for the audit. It is set only if the session has a caller.
@@ -331,6 +333,7 @@ impl Session {
             decoder: Decoder::default(),
             arriving_since: None,
             is_let_go: false,
+            is_spared: false,
             refused_since: None,
             used_database: None,
             next: None,

@@ -205,6 +205,39 @@ fn an_orderly_stop_repeats_nothing_even_if_all_nodes_stop_at_once() {
 }
 
 #[test]
+fn a_node_settles_its_loans_before_the_stops_of_others_take_its_majority() {
+    let mut stage = queue(Planted::NONE);
+    let worker = stage.redis(1, REDIS_PORT);
+    stage.cluster.kill(3);
+    stage.pass(RETURNED_MS);
+    assert_eq!(stage.ask(worker, "LPOP q"), "a");
+    stage.cluster.tell(2, Input::Stop);
+    stage.pass(LOAN_KEPT_MS / 2);
+    stage.send(worker, "LPOP q");
+    stage.until(|stage| stage.cluster.node(2).is_stopping().then_some(()));
+    stage.cluster.kill(2);
+    stage.pass(RETURNED_MS);
+    [2, 3].into_iter().for_each(|node| stage.restart(node));
+    assert_eq!(list_at_last(&mut stage), "*4 b c d e");
+    assert_eq!(stage.heard(worker), "");
+}
+
+#[test]
+fn a_pop_over_http_stands_only_if_the_response_has_its_element() {
+    let mut stage = queue(Planted::NONE);
+    let popped = stage.http(2, "POST /v1/redis", r#"{"commands":[["lpop","q"]]}"#);
+    assert_eq!(popped.body, "{\"replies\":[\"a\"]}\n");
+    // In JSON, each of these bytes takes six.
+    let fill = r#"EVAL "return redis.call('rpush', 'large', string.rep(string.char(1), 2000000))" 0"#;
+    assert_eq!(run(&mut stage, fill), ":1");
+    let cut = stage.http(2, "POST /v1/redis", r#"{"commands":[["lpop","large"]]}"#);
+    assert!(String::from_utf8_lossy(&cut.body).contains("TOOLARGE"));
+    stage.pass(100);
+    assert_eq!(run(&mut stage, "LLEN large"), ":1");
+    assert_eq!(list_at_last(&mut stage), "*4 b c d e");
+}
+
+#[test]
 fn a_flush_brings_no_element_back() {
     check(Mutant::FlushPastLoans, "*0", |stage| {
         unheard(stage, 2, "LPOP q 5");

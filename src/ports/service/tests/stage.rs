@@ -13,7 +13,7 @@ use gtstore_node::testing::{Cluster, STEP_MS, options};
 use gtstore_protocol::http::{Decoder, Part, Request, Response};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{Durability, Placement, Table};
-use gtstore_protocol::transport::{NetEvent, RedisEvent, Unsent};
+use gtstore_protocol::transport::{Delivery, NetEvent, RedisEvent, Unsent};
 use gtstore_protocol::types::{ClientId, ConnId, Instant, KeyspaceId, Now};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -281,9 +281,11 @@ impl Stage {
         }
         self.call(id, Service::end_turn);
         let service = &mut self.ports.get_mut(&id).unwrap().service;
-        let unacknowledged = |conn| self.stalled.get(&conn).map_or(0, Vec::len);
-        service
-            .check_deliveries(now.mono, |conn| (!self.ended.contains(&conn)).then(|| unacknowledged(conn)));
+        service.check_deliveries(now.mono, |conn| match self.stalled.get(&conn).map_or(0, Vec::len) {
+            0 if self.ended.contains(&conn) => Delivery::Unknown,
+            _ if self.ended.contains(&conn) => Delivery::Refused,
+            bytes => Delivery::Unacknowledged(bytes),
+        });
         service.flush(|conn, replies, action| {
             self.ended.extend((action == session::ConnAction::End).then_some(conn));
             let bytes = self.stalled.get_mut(&conn).unwrap_or_else(|| self.received.entry(conn).or_default());

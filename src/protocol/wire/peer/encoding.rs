@@ -146,7 +146,7 @@ const BEHIND_BIT: u32 = 1 << 31;
 const MEMORY_BIT: u32 = 1 << 30;
 /// The heartbeat's flag `is_apart` is sent as this bit of its `forgetful` count.
 const APART_BIT: u32 = 1 << 29;
-/// The heartbeat's flag `is_stopping` is sent as this bit of its `forgetful` count.
+/// The heartbeat's flag `will_stop` is sent as this bit of its `forgetful` count.
 const STOPPING_BIT: u32 = 1 << 28;
 
 /// A heartbeat as it is sent.
@@ -180,12 +180,12 @@ impl Field for Heartbeat {
             mut vitals,
             is_behind,
             is_apart,
-            is_stopping,
+            will_stop,
             lacks_memory,
         } = *self;
         let flag = |set: bool, bit: u32| if set { bit } else { 0 };
         vitals.forgetful = vitals.forgetful.min(STOPPING_BIT - 1)
-            | flag(is_stopping, STOPPING_BIT)
+            | flag(will_stop, STOPPING_BIT)
             | flag(is_apart, APART_BIT)
             | flag(is_behind, BEHIND_BIT)
             | flag(lacks_memory, MEMORY_BIT);
@@ -200,7 +200,7 @@ impl Field for Heartbeat {
         let is_behind = vitals.forgetful & BEHIND_BIT != 0;
         let lacks_memory = vitals.forgetful & MEMORY_BIT != 0;
         let is_apart = vitals.forgetful & APART_BIT != 0;
-        let is_stopping = vitals.forgetful & STOPPING_BIT != 0;
+        let will_stop = vitals.forgetful & STOPPING_BIT != 0;
         vitals.forgetful &= STOPPING_BIT - 1;
         Ok(Self {
             starts,
@@ -213,7 +213,7 @@ impl Field for Heartbeat {
             vitals,
             is_behind,
             is_apart,
-            is_stopping,
+            will_stop,
             lacks_memory,
         })
     }

@@ -97,7 +97,7 @@ pub struct Heartbeat {
     pub is_apart: bool,
     /// Whether the node is about to stop in order, so that its silence will be no failure. It is never set below level
     /// 12.
-    pub is_stopping: bool,
+    pub will_stop: bool,
 }
 
 /// A request from one node to another.

@@ -1,27 +1,29 @@
 //! The loans of a session's pops, from the request until the client has the reply (`docs/design/loans.md`).
 //!
 //! ```text
-//! asked --the reply--> sent --the client sends more, or has acknowledged it--> spare --overwritten by the next pop
-//!   |                   '--the connection ends without that--> returned          '--or released
+//! asked --the reply--> on its way --it has arrived--> spare --overwritten by the next pop
+//!   |                   '--it may be lost--> returned   '--or released
 //!   '--an unknown outcome--> returned
 //! ```
-//! This file only reaches verdicts. [`settle`](crate::redis::settle) sends them.
+//! [`deliveries`] judges what has arrived. This file reaches the verdicts, and [`settle`](crate::redis::settle) sends
+//! them.
+
+mod deliveries;
 
 use super::multi::Multi;
 use super::state::{Context, ReplyMode, Session, Stage};
-use crate::limits::{
-    LOAN_ACK_DELAY_MS, LOAN_CHECK_MS, LOAN_EXPOSED_KEPT_MS, LOAN_EXPOSED_MS, LOAN_KEPT_MS, LOAN_RENEWED_MS,
-    LOAN_TRUSTED_BYTES,
-};
+use crate::limits::{LOAN_KEPT_MS, LOAN_RENEWED_MS};
 use crate::redis::run::Database;
 use crate::redis::settle::{Place, Settlement};
 use bytes::Bytes;
+use deliveries::{Deliveries, Fate, Loan};
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::splitmix::SplitMix;
+use gtstore_protocol::transport::Delivery;
 use gtstore_protocol::types::{ConnId, Instant, KeyspaceId};
 use gtstore_values::call::Call;
 use gtstore_values::loans::{LoanId, Verdict, popped_key, suits};
-use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::reply::{self, Reply};
 use gtstore_values::table::{Flags, Own};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
@@ -40,7 +42,7 @@ pub(super) struct Lender {
     pub(super) unchecked: Vec<ConnId>,
     /// How many sessions have loans.
     pub(super) borrowers: usize,
-    /// Whether the node is about to stop, so that no pop may start.
+    /// Whether the node will soon be unable to settle loans, so that no pop may start.
     pub(super) is_winding_down: bool,
     pub(super) planted: Planted,
 }
@@ -49,16 +51,12 @@ pub(super) struct Lender {
 #[derive(Debug, Default)]
 pub(super) struct Loans {
     asked: VecDeque<Asked>,
-    sent: VecDeque<Sent>,
+    /// The loans whose replies have come from the leader, and are not in the session's output yet.
+    unwritten: Vec<Loan>,
+    deliveries: Deliveries,
     /// Loans whose replies have arrived, oldest first. Each is kept for a moment, in case a pop overwrites it.
     spare: VecDeque<Loan>,
-    /// The bytes of replies that the connection has been given.
-    pub(super) given_bytes: u64,
-    /// How many of those the client's machine had acknowledged at the last check.
-    acknowledged_bytes: u64,
-    /// The earliest time for the next check.
-    check_at: Instant,
-    /// When the loans that are asked or sent were last renewed.
+    /// When the loans that are asked or on their way were last renewed.
     renewed_at: Instant,
     /// Whether a pop has started since the session was last tended.
     has_popped: bool,
@@ -79,30 +77,6 @@ struct Asked {
     earlier: Option<Loan>,
 }
 
-#[derive(Debug)]
-struct Loan {
-    place: Place,
-    serial: u64,
-    /// When its reply was written, or was acknowledged after a delay.
-    since: Instant,
-}
-
-/// A loan whose reply is on its way to the client.
-#[derive(Debug)]
-struct Sent {
-    loan: Loan,
-    /// Where the reply ends among the bytes of the connection; `u64::MAX` until it is written.
-    end: u64,
-    /// There is a sign that the reply may not arrive: the client had hung up, or its machine has been slow to
-    /// acknowledge. A reset alone is no such sign, because some clients close every connection with one.
-    is_doubted: bool,
-    /// Another node has failed at about the time of the reply. A worker that has tried to note its job there drops the
-    /// job, and closes its other connections. So only a further request, or a long time, proves this delivery.
-    is_exposed: bool,
-    /// The client has sent something since the reply was given to its connection.
-    is_followed: bool,
-}
-
 impl Lender {
     pub(super) fn new(run_id: u128) -> Self {
         Self { last_slot: SplitMix((run_id ^ run_id >> 64) as u64).draw() >> 1, ..Self::default() }
@@ -120,57 +94,44 @@ impl Lender {
         }
     }
 
-    /// Takes what the kernel says of a session's connection: the bytes that are unacknowledged, or `None` if it is gone.
-    pub(super) fn on_check(&mut self, session: &mut Session, unacknowledged: Option<usize>, now: Instant) {
-        let is_ending = session.has_hung_up || session.stage == Stage::Killed;
-        let loans = &mut session.loans;
-        let Some(bytes) = unacknowledged else {
-            for Sent { loan, end, is_doubted, is_exposed, .. } in loans.sent.drain(..) {
-                let is_lost = (is_doubted || is_exposed || end > loans.given_bytes)
-                    && !self.planted.is(Mutant::ReleaseUndelivered);
-                self.settle(loan, if is_lost { Verdict::Return } else { Verdict::Release }, now);
+    /// Takes what the kernel says of a session's connection.
+    pub(super) fn on_check(&mut self, session: &mut Session, delivery: Delivery, now: Instant) {
+        let (is_ending, loans) = (session.has_hung_up || session.stage == Stage::Killed, &mut session.loans);
+        loans.deliveries.on_check(delivery, is_ending, now, |fate| match fate {
+            Fate::MayBeLost(loan) if !self.planted.is(Mutant::ReleaseUndelivered) => {
+                self.settle(loan, Verdict::Return, now);
             }
-            return;
-        };
-        loans.acknowledged_bytes = loans.given_bytes.saturating_sub(bytes as u64);
-        let is_over = |sent: &mut Sent| {
-            let is_watched =
-                sent.is_exposed && !is_ending && now < sent.loan.since.after_ms(LOAN_EXPOSED_KEPT_MS);
-            sent.end <= loans.acknowledged_bytes && !is_watched
-        };
-        while let Some(Sent { loan, is_doubted, is_exposed, .. }) = loans.sent.pop_front_if(is_over) {
-            match is_exposed && is_ending {
-                true => self.settle(loan, Verdict::Return, now),
-                false => {
-                    loans.spare.push_back(Loan { since: if is_doubted { now } else { loan.since }, ..loan })
-                }
-            }
-        }
-        let is_late = |sent: &&mut Sent| is_ending || now >= sent.loan.since.after_ms(LOAN_ACK_DELAY_MS);
-        loans.sent.iter_mut().take_while(is_late).for_each(|sent| sent.is_doubted = true);
-        let waited_ms = loans.sent.front().map(|sent| now.micros_since(sent.loan.since) / 1000);
-        loans.check_at =
-            waited_ms.map_or(now, |ms| now.after_ms((ms / 4).clamp(LOAN_CHECK_MS.0, LOAN_CHECK_MS.1)));
+            Fate::Arrived(loan) | Fate::MayBeLost(loan) => loans.spare.push_back(loan),
+        });
     }
 }
 
 impl Loans {
-    /// The client has sent something. A client that waits for its replies has then got them.
+    /// The client has sent something. `is_unanswered` says whether it has an earlier request in flight.
     #[inline]
-    pub(super) fn on_input(&mut self) {
-        let Some(first) = self.sent.front() else { return };
-        if first.is_doubted || self.given_bytes - self.acknowledged_bytes > LOAN_TRUSTED_BYTES {
-            let given = self.sent.iter_mut().filter(|sent| sent.end <= self.given_bytes);
-            return given.for_each(|sent| (sent.is_followed, sent.is_exposed) = (true, false));
-        }
-        while let Some(sent) = self.sent.pop_front_if(|it| it.end <= self.given_bytes) {
-            self.spare.push_back(sent.loan);
-        }
+    pub(super) fn on_input(&mut self, is_unanswered: bool) {
+        self.deliveries.on_input(is_unanswered, |loan| self.spare.push_back(loan));
+    }
+
+    /// The client has closed its side, so the kernel must be asked while it still knows.
+    pub(super) fn on_end_of_input(&mut self) {
+        self.deliveries.hurry();
+    }
+
+    /// The response to an HTTP request has all the replies of its session.
+    pub(super) fn on_response(&mut self) {
+        self.spare.extend(self.deliveries.take_all());
+    }
+
+    /// The connection has been given this many further bytes of replies.
+    #[inline]
+    pub(super) fn on_output(&mut self, bytes: usize) {
+        self.deliveries.given_bytes += bytes as u64;
     }
 
     /// Whether the connection must stay open, so that the kernel can tell what has arrived.
     pub(super) fn await_delivery(&self) -> bool {
-        !(self.asked.is_empty() && self.sent.is_empty())
+        !(self.asked.is_empty() && self.unwritten.is_empty() && self.deliveries.is_empty())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -178,17 +139,8 @@ impl Loans {
     }
 }
 
-/// The client has closed its side. If a reply has crossed that close, the client's kernel resets the connection, maybe
-/// before the first check. With TLS that proves nothing, since some clients say goodbye and then always reset.
-pub(super) fn on_end_of_input(session: &mut Session) {
-    session.loans.check_at = Instant(0);
-    if !session.caller.as_ref().is_some_and(|caller| caller.line().is_encrypted) {
-        session.loans.sent.iter_mut().for_each(|sent| sent.is_doubted = true);
-    }
-}
-
-/// Whether a command must not start, because it pops and the node is about to stop. Other commands go on, since a worker
-/// may have to note the job that it has just got.
+/// Whether a command must not start, because it pops and the node is winding down. Other commands go on, since a
+/// worker may have to note the job that it has just got.
 #[inline]
 pub(super) fn holds_back(cx: &Context<'_>, call: &Call) -> bool {
     let pops = |call: &Call| call.spec.flags.has(Flags::POPS);
@@ -206,7 +158,7 @@ pub(super) fn holds_back(cx: &Context<'_>, call: &Call) -> bool {
 /// is its place in its MULTI, and `database` is needed if that is not the session's.
 #[inline]
 pub(super) fn lend(cx: &mut Context<'_>, call: &mut Call, (database, position): (Option<&Database>, usize)) {
-    if !call.spec.flags.has(Flags::POPS) || cx.session.choices.replies != ReplyMode::On {
+    if !call.spec.flags.has(Flags::POPS) || cx.session.choices.replies == ReplyMode::Off {
         return;
     }
     let (database, lender) = (database.unwrap_or(&cx.session.choices.database), &mut cx.shared.lender);
@@ -234,7 +186,7 @@ pub(super) fn lend(cx: &mut Context<'_>, call: &mut Call, (database, position): 
 }
 
 /// Takes the reply to the oldest pop that has a loan. [`note_written`] must follow once the reply is encoded.
-pub(super) fn land(cx: &mut Context<'_>, reply: &Reply) {
+pub(super) fn on_reply(cx: &mut Context<'_>, reply: &Reply) {
     let Some(mut asked) = cx.session.loans.asked.pop_front() else { return };
     let (lender, loans, now) = (&mut cx.shared.lender, &mut cx.session.loans, cx.now.mono);
     let keyspace = cx.host.table().and_then(|table| table.keyspace(asked.database.keyspace())).map(|it| it.0);
@@ -244,22 +196,12 @@ pub(super) fn land(cx: &mut Context<'_>, reply: &Reply) {
             let overwritten = earlier.take_if(|it| it.place.keyspace == keyspace && it.place.key == key);
             // The copy does not keep a whole receive buffer alive.
             let new = || Place { keyspace, key: Bytes::copy_from_slice(key), slot: asked.id.slot };
-            let loan = Loan {
-                place: overwritten.map_or_else(new, |it| it.place),
-                serial: asked.id.serial,
-                since: now,
-            };
-            loans.sent.push_back(Sent {
-                loan,
-                end: u64::MAX,
-                is_doubted: cx.session.has_hung_up,
-                is_exposed: false,
-                is_followed: false,
-            });
+            let place = overwritten.map_or_else(new, |it| it.place);
+            loans.unwritten.push(Loan { place, serial: asked.id.serial, since: now });
         }
         // The slot is not used again, because the pop may still take effect, and would overwrite a later loan.
         (None, Reply::Error(error)) => {
-            if let Some(keyspace) = keyspace.filter(|_| error.fate == Fate::Unknown) {
+            if let Some(keyspace) = keyspace.filter(|_| error.fate == reply::Fate::Unknown) {
                 lender.settle_asked(&asked, keyspace, Verdict::Return(asked.id.serial), now);
             }
         }
@@ -268,29 +210,26 @@ pub(super) fn land(cx: &mut Context<'_>, reply: &Reply) {
     earlier.into_iter().for_each(|earlier| lender.settle(earlier, Verdict::Release, now));
 }
 
-/// Takes the reply to a job that has had all pops in flight: an attempt at a blocking pop, or an EXEC.
+/// Takes the reply to an EXEC, for all its pops.
 #[inline]
-pub(super) fn land_all(cx: &mut Context<'_>, reply: &Reply, is_exec: bool) {
+pub(super) fn on_exec(cx: &mut Context<'_>, reply: &Reply) {
     while let Some(position) = cx.session.loans.asked.front().map(|asked| asked.position) {
         match reply {
-            Reply::Array(replies) if is_exec => land(cx, replies.get(position).unwrap_or(&Reply::Nil)),
-            _ => land(cx, reply),
+            Reply::Array(replies) => on_reply(cx, replies.get(position).unwrap_or(&Reply::Nil)),
+            _ => on_reply(cx, reply),
         }
     }
 }
 
-/// Notes that the replies of the pops that have landed are in the session's output. Those that the session has
-/// withheld never get an end, and so never count as delivered.
+/// Notes that the replies to the pops are in the session's output, unless the session withholds its replies.
 #[inline]
 pub(super) fn note_written(cx: &mut Context<'_>) {
-    let (session, now) = (&mut *cx.session, cx.now.mono);
-    let end = session.loans.given_bytes + session.out.len() as u64;
-    if session.choices.replies == ReplyMode::On {
-        let unwritten = session.loans.sent.iter_mut().rev().take_while(|sent| sent.end == u64::MAX);
-        return unwritten.for_each(|sent| sent.end = end);
-    }
-    while let Some(sent) = session.loans.sent.pop_back_if(|sent| sent.end == u64::MAX) {
-        cx.shared.lender.settle(sent.loan, Verdict::Return, now);
+    let Session { loans, out, choices, has_hung_up, .. } = &mut *cx.session;
+    for loan in loans.unwritten.drain(..) {
+        match choices.replies {
+            ReplyMode::Off => cx.shared.lender.settle(loan, Verdict::Return, cx.now.mono),
+            ReplyMode::On | ReplyMode::Skip(_) => loans.deliveries.push(loan, out.len(), *has_hung_up),
+        }
     }
 }
 
@@ -300,15 +239,15 @@ pub(super) fn tend(cx: &mut Context<'_>) -> Option<Instant> {
     if cx.session.loans.is_empty() {
         return None;
     }
+    let (lender, loans, now) = (&mut cx.shared.lender, &mut cx.session.loans, cx.now.mono);
     if cx.session.pipeline.is_empty() {
-        // These pops were dropped before they ran.
-        land_all(cx, &Reply::SYNTAX, false);
+        // These pops were dropped before they ran, and these replies before they were written.
+        loans.spare.extend(loans.asked.drain(..).filter_map(|asked| asked.earlier));
+        loans.unwritten.drain(..).for_each(|loan| lender.settle(loan, Verdict::Return, now));
     }
-    if cx.session.is_let_go && !cx.shared.lender.planted.is(Mutant::ReleaseAfterLapse) {
+    if cx.session.is_let_go && !lender.planted.is(Mutant::ReleaseAfterLapse) {
         // Even if a reply has arrived, what its worker does next may have failed with this node.
-        for Sent { loan, .. } in cx.session.loans.sent.drain(..) {
-            cx.shared.lender.settle(loan, Verdict::Return, cx.now.mono);
-        }
+        loans.deliveries.take_all().for_each(|loan| lender.settle(loan, Verdict::Return, now));
     }
     let is_closing = cx.session.has_hung_up || cx.session.stage != Stage::Open;
     let due =
@@ -332,28 +271,20 @@ fn release_spare(cx: &mut Context<'_>, is_closing: bool) -> Option<Instant> {
     loans.spare.front().map(|loan| loan.since.after_ms(LOAN_KEPT_MS))
 }
 
-/// Has the kernel asked about the sent replies if that is due, or else returns when it will be.
+/// Has the replies on their way checked at the end of this turn if that is due, or else returns when it will be. The
+/// check must know of a node that has failed meanwhile.
 fn plan_check(cx: &mut Context<'_>, is_closing: bool) -> Option<Instant> {
-    let (loans, now) = (&mut cx.session.loans, cx.now.mono);
-    let first = loans.sent.front()?;
-    let due = loans.check_at.max(if is_closing || first.is_followed {
-        now
-    } else {
-        first.loan.since.after_ms(LOAN_KEPT_MS)
-    });
+    let (lender, session, now) = (&mut cx.shared.lender, &mut *cx.session, cx.now.mono);
+    let due = session.loans.deliveries.check_at(is_closing)?;
     // The connection of a killed session is closed at the end of this turn.
-    let is_due = due <= now || cx.session.stage == Stage::Killed;
-    if !is_due {
+    if now < due && session.stage != Stage::Killed {
         return Some(due);
     }
-    let lender = &mut cx.shared.lender;
-    lender.unchecked.extend((lender.unchecked.last() != Some(&cx.session.conn)).then_some(cx.session.conn));
-    // A connection that was opened after the failure is not that of a worker which the failure has met.
-    let failure = cx.host.last_failure_of_peer(now).filter(|&at| cx.session.opened <= at);
-    let exposed_until = failure.filter(|_| !lender.planted.is(Mutant::ReleaseExposed));
-    for sent in &mut loans.sent {
-        let is_exposed = exposed_until.is_some_and(|at| sent.loan.since <= at.after_ms(LOAN_EXPOSED_MS));
-        sent.is_exposed |= is_exposed && !sent.is_followed;
+    lender.unchecked.extend((lender.unchecked.last() != Some(&session.conn)).then_some(session.conn));
+    if let Some(at) = cx.host.last_failure_of_peer(now).filter(|&at| session.opened <= at)
+        && !lender.planted.is(Mutant::ReleaseExposed)
+    {
+        session.loans.deliveries.on_failure(at);
     }
     None
 }
@@ -361,13 +292,13 @@ fn plan_check(cx: &mut Context<'_>, is_closing: bool) -> Option<Instant> {
 /// Renews the loans whose replies have long been on their way, if that is due, and returns when it is due next.
 fn renew(cx: &mut Context<'_>) -> Option<Instant> {
     let (lender, loans, now) = (&mut cx.shared.lender, &mut cx.session.loans, cx.now.mono);
-    let oldest =
-        loans.sent.front().map(|sent| sent.loan.since).or(loans.asked.front().map(|asked| asked.since))?;
+    let mut popped = loans.deliveries.loans().chain(&loans.unwritten).peekable();
+    let oldest = popped.peek().map(|loan| loan.since).or(loans.asked.front().map(|asked| asked.since))?;
     let due = oldest.max(loans.renewed_at).after_ms(LOAN_RENEWED_MS);
     if now < due || lender.planted.is(Mutant::LetLoanLapse) {
         return Some(due).filter(|&due| now < due);
     }
-    for Sent { loan: Loan { place, serial, .. }, .. } in &loans.sent {
+    for Loan { place, serial, .. } in popped {
         lender.settlements.push(Settlement {
             place: place.clone(),
             verdict: Verdict::Renew(*serial),
