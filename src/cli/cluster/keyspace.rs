@@ -131,7 +131,7 @@ fn find(store: &mut Store, name: &str) -> Result<(Table, KeyspaceSettings), Fail
 
 /// Makes a call, and prints the keyspace.
 fn carry_out(store: &mut Store, out: &mut Output<'_>, call: KeyspaceCall) -> CommandResult {
-    let details = call.details();
+    let details = call.final_details();
     print(out, &store.keyspace_call(call)?, details)
 }
 

@@ -257,7 +257,7 @@ pub(super) fn edit_logged(table: &mut Table, id: KeyspaceId, edit: &Edit) -> Res
         Edit::Limit(limits) => log::info!("keyspace {}, {name:?}, now has {limits}", id.0),
         Edit::Place(placement) => log::info!("keyspace {}, {name:?}, gets the placement {placement}", id.0),
         Edit::LostPops(lost_pops) => {
-            log::info!("keyspace {}, {name:?}, is set to {lost_pops} lost pops", id.0)
+            log::info!("keyspace {}, {name:?}, is set to {lost_pops} lost pops", id.0);
         }
         Edit::Lead(node) => log::info!("keyspace {}, {name:?}, is now led by node {node}", id.0),
         Edit::Resize(_) if let Some(n) = table.next_n(id) => {

@@ -137,7 +137,7 @@ impl Node {
             }
             LocalRequest::Keyspace(..) => {}
             LocalRequest::Failover { request, keyspace, from } => {
-                self.begin_failover(request, keyspace, from)
+                self.begin_failover(request, keyspace, from);
             }
             LocalRequest::Flush { request, keyspace, name } => self.begin_flush(request, keyspace, name),
         }

@@ -122,7 +122,7 @@ fn carry_out(call: KeyspaceCall, table: Table) -> Answered {
             caller.changed_cluster(action, detail);
         }
         Next::ask(call.call(), 0, move |_, _, outcome| {
-            let details = call.details();
+            let details = call.final_details();
             match call.finish(outcome).map_err(|error| failed(&error))? {
                 Progress::Next(call) => carry_out(*call, table),
                 Progress::Done(keyspace) => respond(json_keyspace(&keyspace, details)),

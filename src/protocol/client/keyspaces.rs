@@ -234,7 +234,7 @@ impl KeyspaceCall {
     }
 
     /// The details that the keyspace will have once all calls are done.
-    pub fn details(&self) -> KeyspaceDetails {
+    pub fn final_details(&self) -> KeyspaceDetails {
         self.wanted
     }
 
@@ -364,7 +364,7 @@ mod tests {
         let id = KeyspaceId::FIRST_STRONG;
         let granted = || Ok(Answer::Told(ClientReply::KeyspaceCreated(id)));
         for (edit, said) in [
-            (Edit::Limit(call.details().limits), "its limits and its policy for lost pops are not set"),
+            (Edit::Limit(call.final_details().limits), "its limits and its policy for lost pops are not set"),
             (Edit::LostPops(LostPops::Return), "but its policy for lost pops is not set"),
         ] {
             let Ok(Progress::Next(next)) = call.finish(granted()) else { panic!("{edit:?} is not sent") };

@@ -95,7 +95,7 @@ impl Run {
         for order in std::mem::take(&mut self.stage.orders) {
             match order {
                 Outside::Restart(proc) if !self.stage.world.procs[proc.0].is_up() => {
-                    self.stage.start(proc)?
+                    self.stage.start(proc)?;
                 }
                 _ => {}
             }

@@ -15,6 +15,9 @@ use std::collections::BTreeMap;
 /// A connection: the node that has dialed, the other node, and the lane.
 type Connection = (u32, u32, Lane);
 
+/// A dialer, and what it is told of its link.
+type Report = (u32, Input);
+
 /// The messages that are crossing slow links.
 #[derive(Default)]
 pub struct Wires {
@@ -85,7 +88,7 @@ impl Wires {
     }
 
     /// Lets one step of time pass. Returns the messages that have arrived, and the reports for the dialers.
-    pub(super) fn step(&mut self, runs: impl Fn(u32) -> bool) -> (Vec<(Label, Input)>, Vec<(u32, Input)>) {
+    pub(super) fn step(&mut self, runs: impl Fn(u32) -> bool) -> (Vec<(Label, Input)>, Vec<Report>) {
         let (mut arrived, mut loads) = (Vec::new(), BTreeMap::<Connection, Load>::new());
         let rate = self.bytes_per_second.unwrap_or(usize::MAX / 1000);
         for (&(connection @ (dialer, other, _), are_replies), queue) in &mut self.queues {

@@ -282,7 +282,7 @@ impl Strong {
         for id in self.jobs.iter().map(|job| job.id).collect::<Vec<_>>() {
             match self.jobs.get_mut(id).map(|job| &mut job.work) {
                 Some(Work::Call(call)) if call.to.is_port() && !call.is_read() => {
-                    call.checked.only_recalls = true
+                    call.checked.only_recalls = true;
                 }
                 Some(Work::Step(call)) if call.to.conn.is_none() && writes_whole(&call.step) => {
                     self.stepped.push(call.refusal(Rejection::Expired));

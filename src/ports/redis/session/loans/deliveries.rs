@@ -165,7 +165,7 @@ mod tests {
         let mut fate = None;
         for &(ms, delivery) in checks {
             deliveries.on_check(delivery, false, Instant(ms * 1000), |it| {
-                fate = Some(matches!(it, Fate::Arrived(_)))
+                fate = Some(matches!(it, Fate::Arrived(_)));
             });
         }
         fate
