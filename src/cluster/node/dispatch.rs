@@ -131,6 +131,7 @@ impl Node {
             LocalRequest::Poll(id, node, poll) => self.feed.ask(id, node, poll, &mut self.env),
             LocalRequest::Wait(notes) => self.requests.strong.send_wait_notes(notes, &mut self.env),
             LocalRequest::Lending(is_lending) => self.winding.is_lending = is_lending,
+            LocalRequest::GiveUp(ids) => self.requests.give_up(&ids.into_iter().collect()),
             LocalRequest::Keyspace(name, durability, placement) if self.is_manager_up => {
                 let placement = (self.env.base.view.level() >= Level::ELEVEN).then_some(placement);
                 self.tell_manager(NodeToManager::WantKeyspace { name, durability, placement });

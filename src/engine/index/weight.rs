@@ -65,8 +65,8 @@ pub(super) fn bytes_of(
         .map_or(0, |sum| sum + key.len() as u64)
 }
 
-/// Whether a key is a page of a collection, or a loan. Checking for an internal key is enough, because no other internal
-/// key has a value.
+/// Whether a key is a page of a collection, or a loan. Checking for an internal key is enough, because no other
+/// internal key has a value.
 #[inline(always)]
 pub(super) fn is_page((keyspace, key): (KeyspaceId, &[u8])) -> bool {
     keyspace.is_strong() && key.starts_with(Address::PREFIX)

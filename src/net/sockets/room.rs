@@ -20,7 +20,7 @@ use crate::limits::{
     ARRIVING_BYTES_MAX, KEPT_BYTES_MAX, READS_FOR, SENDER_SPARED_BYTES, UNREAD_BYTES_MAX, UNREAD_BYTES_MIN,
     UNREAD_TIMEOUT,
 };
-use gtstore_protocol::limits::links::ARRIVING_BYTES_MIN;
+use gtstore_protocol::limits::links::{ARRIVING_BYTES_MIN, MEDIUM_BYTES_MAX};
 use gtstore_protocol::limits::{FRAME_BYTES_FREE, FRAME_TIMEOUT};
 use gtstore_protocol::memory::{Allowance, Budget};
 use gtstore_protocol::types::ConnId;
@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 /// Whose allowance a reservation counts against.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Pool {
     Clients,
     Nodes,
@@ -91,9 +91,11 @@ impl Room {
         pool: Pool,
         bytes: usize,
     ) -> Option<Arriving> {
+        // The connection's own reservation is freed only by reading on, so it must not keep the connection waiting.
+        let is_own = conn.reservations().flatten().any(|own| own.pool == pool);
         let taken = &mut self.reserved[pool as usize];
         // A single frame is always admitted, even above the limit.
-        if *taken > 0 && *taken + bytes > self.arriving_max {
+        if *taken > 0 && *taken + bytes > self.arriving_max && !is_own {
             if !std::mem::replace(&mut conn.awaits_room, true) {
                 self.waiting.push(id);
             }
@@ -183,8 +185,15 @@ impl Net {
 
     /// Reserves memory for a connection's large frame. Returns false if the connection must wait.
     pub(super) fn reserve_frame(&mut self, conn: ConnId) -> bool {
+        let has_parts = self.sends_parts(conn);
         let Some(found) = lookup(&mut self.conns, conn) else { return false };
-        let (bytes, pool) = (found.begun(), if found.is_client() { Pool::Clients } else { Pool::Nodes });
+        let bytes = found.begun();
+        let pool = match found.is_client() {
+            true => Pool::Clients,
+            // A whole frame between parts, such as a table, must not wait for large messages. Probes are behind it.
+            false if has_parts && bytes <= MEDIUM_BYTES_MAX => Pool::Medium,
+            false => Pool::Nodes,
+        };
         found.arriving = self.room.reserve((conn, found), pool, bytes);
         found.arriving.is_some()
     }

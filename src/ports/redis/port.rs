@@ -28,6 +28,8 @@ pub struct Port {
     settler: Settler,
     /// What the node was last told of whether this port has loans to settle.
     is_lending: bool,
+    /// The node's latest delay for a slow link, when the port last looked for clients that have left meanwhile.
+    seen_delay: Instant,
 }
 
 /// How INFO reads the figures of the process.
@@ -52,6 +54,7 @@ impl Port {
             had_outage: false,
             settler: Settler::default(),
             is_lending: false,
+            seen_delay: Instant::default(),
         }
     }
 
@@ -62,6 +65,11 @@ impl Port {
         }
         if let Some(before) = self.lapses.replace(node.lapses()).filter(|&before| before != node.lapses()) {
             self.on_lapse(now.mono, node, before.outages != node.lapses().outages);
+        }
+        if std::mem::replace(&mut self.seen_delay, node.last_delay()) != node.last_delay()
+            && let Some(request) = self.on_delay(now.mono, node)
+        {
+            return Some(request);
         }
         self.pass_replies();
         self.sessions.wind_down(node.is_winding_down());
@@ -111,6 +119,19 @@ impl Port {
         if !node.is_planted(Mutant::RetryAfterLapse) {
             self.runner.halt();
         }
+    }
+
+    /// Gives up the writes that have long waited for a slow link, if their clients have left. A client that sends a
+    /// write and closes at once still has it run, as long as that is quick.
+    #[cold]
+    fn on_delay(&mut self, now: Instant, node: &Node) -> Option<LocalRequest> {
+        let has_left = |conn| conn != Settler::CONN && self.sessions.has_left(conn);
+        let ids = if node.is_planted(Mutant::OutliveClient) {
+            Vec::new()
+        } else {
+            self.runner.give_up(now, has_left)
+        };
+        (!ids.is_empty()).then_some(LocalRequest::GiveUp(ids))
     }
 
     /// Sends the verdicts on loans that are due. Returns whether there are loans to settle, if the node must be told.

@@ -538,6 +538,10 @@ mutants! {
     BusyInTransit,
     /// A leader keeps a waiting command alive although its forwarder is gone.
     OutliveForwarder,
+    /// A write that waits for a slow link still runs after its client has left.
+    OutliveClient,
+    /// A forwarder renews the time limits of a write that it has stopped.
+    RenewStoppedWrite,
     /// The node that leads a round of tombstone removal sends no messages while it waits for a slow disk, so other
     /// nodes start rival rounds.
     SilentRound,

@@ -29,6 +29,8 @@ pub enum LocalRequest {
     Wait(Vec<WaitNote>),
     /// Whether the Redis port has popped elements whose loans it has yet to settle. A node does not stop meanwhile.
     Lending(bool),
+    /// Keep these writes from running, unless they have run. They wait for a slow link, and their clients have left.
+    GiveUp(Vec<RequestId>),
     /// Have the manager create this strong keyspace. There is no reply: the keyspace appears in a later table.
     Keyspace(String, Durability, Placement),
     /// Have the manager make another owner the leader of this keyspace.

@@ -58,7 +58,7 @@ use noting::{About, command_of};
 use read::Read;
 use request::{NotBegun, Request, Step};
 use scan::{Gather, Lister};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strong::{StepRequester, Strong};
 use transaction::{Transactions, writes_whole};
 use write::{Member, Mirrored, Write};
@@ -312,13 +312,28 @@ impl Requests {
     /// Keeps the writes of the Redis and HTTP ports from running, after a [lapse](crate::lapse). A write that has run
     /// still gets its result, which may hold a popped element.
     pub fn stop_writes_of_ports(&mut self, env: &mut Env) {
+        self.stop_writes(ReplyTo::is_port);
+        self.strong.refuse_own_transactions();
+        self.transactions.stop_writes_of_ports(&mut self.strong, env);
+    }
+
+    /// Keeps these writes of the Redis port from running, because their clients have left.
+    pub fn give_up(&mut self, ids: &BTreeSet<RequestId>) {
+        self.stop_writes(|to| {
+            matches!(to, ReplyTo::Client { requester, .. }
+                if requester.conn == local::CONN && ids.contains(&requester.request))
+        });
+    }
+
+    fn stop_writes(&mut self, is_meant: impl Fn(ReplyTo) -> bool) {
         for row in self.rows.iter_mut().flatten() {
-            if let Row::Forward(forward) = row {
-                forward.stop_write_of_port();
+            if let Row::Forward(forward) = row
+                && is_meant(forward.to)
+            {
+                forward.stop_write();
             }
         }
-        self.strong.stop_writes_of_ports();
-        self.transactions.stop_writes_of_ports(&mut self.strong, env);
+        self.strong.stop_writes(is_meant);
     }
 
     /// Passes a leader's replies to their transactions.
@@ -372,6 +387,9 @@ impl Requests {
             return self.seal(env);
         }
         if let Some(mut row) = self.slot(id, env).and_then(Option::take) {
+            if let Row::Forward(forward) = &mut row {
+                forward.follow_renewals(&self.renewals, env);
+            }
             let step = row.request().on(event, env);
             self.file(row, step, env);
         }

@@ -8,7 +8,7 @@
 //! ```text
 //! loan | serial u64 | renewals u32 | origin u8 | the key's expiry u64, or 0 | (length | element) ... |
 //! ```
-//! A loan is a register beside its key, and changes in the same frame. The client's node chooses its id, and settles it.
+//! A loan is a register beside its key, and changes in the same frame. The client's node names and settles it.
 
 mod settle;
 #[cfg(test)]

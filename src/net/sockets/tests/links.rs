@@ -85,6 +85,20 @@ fn a_long_request_that_waits_for_memory_holds_up_no_other() {
 }
 
 #[test]
+fn a_whole_frame_does_not_wait_for_the_memory_of_the_parts_behind_it() {
+    for bytes in [200_000, LARGE] {
+        let (mut node, mut peer, dialed) = linked(Level::TWELVE, 1);
+        node.net.room.arriving_max = 2 * LARGE;
+        ask(&mut peer, dialed[0], 1, 2 * LARGE, &[]);
+        until(&mut node, &mut peer, "the memory is taken", |node, _| node.net.room.due().is_some());
+        write_frame(&mut lookup(&mut peer.net.conns, dialed[0]).unwrap().writer, RequestId(2), &blob(bytes));
+        peer.net.mark_dirty(dialed[0]);
+        until(&mut node, &mut peer, "both came", |node, _| node.frames().len() == 2);
+        assert_eq!(order(&node), [2, 1]);
+    }
+}
+
+#[test]
 fn a_link_is_reported_while_it_has_a_backlog_and_closed_if_that_never_moves() {
     let (mut node, mut peer, dialed) = linked(Level::TWELVE, 1);
     ask(&mut peer, dialed[0], 1, 10, &[]);

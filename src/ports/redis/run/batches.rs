@@ -226,6 +226,15 @@ impl Batches {
         self.routes.values().filter(|queue| !queue.runs.is_empty()).map(|queue| queue.wait_until).min()
     }
 
+    /// Who awaits the replies of a batch in flight.
+    pub(super) fn awaiting(&self, batch_id: usize) -> impl Iterator<Item = ReplyTo> {
+        self.in_flight
+            .get(batch_id)
+            .into_iter()
+            .flat_map(|sent| &sent.runs)
+            .map(|run| run.submission.reply_to)
+    }
+
     /// Every submission that is held here, in whichever state.
     pub(super) fn submissions(&self) -> impl Iterator<Item = &Submission> {
         let batched = self.batched_runs().map(|run| &run.submission);

@@ -11,6 +11,7 @@ use super::ask::{Ask, What};
 use super::invariants::ensure;
 use super::io::{Database, Local, Options};
 use crate::local::{self, Attempts};
+use gtstore_node::limits::LAPSE_MS;
 use gtstore_protocol::limits::{LARGE_IN_FLIGHT_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::ring::{Durability, Placement, Table};
 use gtstore_protocol::types::{Instant, KeyspaceId, RequestId, Stamp};
@@ -68,6 +69,10 @@ struct Flight {
     /// The keyspaces that the request's databases had when it was last sent.
     keyspaces: Option<Keyspaces>,
     attempts: Attempts,
+    /// When the request was first sent, or seen to be held back. Unlike `attempts.started`, this is never put off.
+    due_since: Option<Instant>,
+    /// Whether the request fails instead of being sent or repeated, because a client has left.
+    is_given_up: bool,
 }
 
 /// The keyspaces that had the names of a request's databases.
@@ -126,6 +131,8 @@ impl Flights {
             id: None,
             keyspaces: None,
             attempts: Attempts::default(),
+            due_since: None,
+            is_given_up: false,
         });
         if is_large {
             self.held_back.push_back(at);
@@ -161,6 +168,17 @@ impl Flights {
         self.unsent.extend(std::mem::take(&mut self.paused).into_iter().map(|(_, at)| at));
     }
 
+    /// Gives up the writes that are a second old, if their owner `is_left`. Returns those at the node.
+    pub(super) fn give_up(&mut self, now: Instant, is_left: impl Fn(Owner) -> bool) -> Vec<RequestId> {
+        let mut ids = Vec::new();
+        for (_, flight) in self.flights.iter_mut().filter(|(_, it)| it.ask.writes() && !it.is_given_up) {
+            let due_since = *flight.due_since.get_or_insert(now);
+            flight.is_given_up = due_since.after_ms(LAPSE_MS) <= now && is_left(flight.owner);
+            ids.extend(flight.id.filter(|_| flight.is_given_up));
+        }
+        ids
+    }
+
     pub(super) fn oldest_write(&self) -> Option<Instant> {
         self.flights.iter().filter(|(_, it)| it.ask.writes()).filter_map(|(_, it)| it.attempts.started).min()
     }
@@ -192,11 +210,12 @@ impl Flights {
         let (mut unsent, mut requests) = (std::mem::take(&mut self.unsent), Vec::new());
         requests.reserve(unsent.len());
         for at in unsent.drain(..) {
-            let attempts = &mut self.flights[at].attempts;
+            let Flight { attempts, due_since, is_given_up, .. } = &mut self.flights[at];
+            due_since.get_or_insert(local.now.mono);
             attempts.asked = local.now.mono;
             attempts.started.get_or_insert(local.now.mono);
-            match if self.is_halted { Err(Rejection::NoQuorum) } else { self.find_keyspace(at, local.table) }
-            {
+            let is_stopped = self.is_halted || *is_given_up;
+            match if is_stopped { Err(Rejection::NoQuorum) } else { self.find_keyspace(at, local.table) } {
                 Ok(keyspace) => requests.extend(self.request(at, keyspace, local)),
                 Err(reason) => self.pause_or_fail(at, reason, false, local),
             }
@@ -335,14 +354,14 @@ impl Flights {
     }
 
     fn pause_or_fail(&mut self, at: usize, reason: Rejection, is_known: bool, local: &Local<'_>) {
-        let (Flight { ask, attempts, .. }, now) = (&mut self.flights[at], local.now.mono);
+        let (Flight { ask, attempts, is_given_up, .. }, now) = (&mut self.flights[at], local.now.mono);
         attempts.outlast_slow_link(local.node.last_delay());
         if let Some(step_end) = local.node.last_long_step(now) {
             attempts.outlast_long_step(step_end);
         }
         let others = if let What::Command { others, .. } = &ask.what { &others[..] } else { &[] };
         let creates = others.iter().chain([&ask.database]).any(|it| matches!(it, Database::Numbered(_)));
-        let next = match self.is_halted {
+        let next = match self.is_halted || *is_given_up {
             true => Err(attempts.failure(reason)),
             false => attempts.next(now, reason, is_known || creates),
         };

@@ -1,4 +1,5 @@
-//! Ends all jobs after a lapse of the node, because their clients may have gone on at another node.
+//! Ends the jobs whose clients may have gone on at another node: all after a lapse of the node, and single writes that
+//! wait for a slow link.
 //!
 //! ```text
 //! running --halt--> halted: nothing is sent or repeated, and new jobs wait --the old jobs have ended--> running
@@ -7,7 +8,9 @@
 //! they share no batch with the old ones.
 
 use super::Runner;
-use gtstore_protocol::types::Instant;
+use super::batches::ReplyTo;
+use super::flights::Owner;
+use gtstore_protocol::types::{ConnId, Instant, RequestId};
 
 impl Runner {
     /// Makes every job that was submitted so far end without a further request to the node.
@@ -15,6 +18,20 @@ impl Runner {
         self.resume();
         self.flights.halt();
         self.ready.extend(std::mem::take(&mut self.paused).into_iter().map(|(_, id)| id));
+    }
+
+    /// Gives up each write that is a second old, if one of its clients `has_left`. The rest of its batch fails too.
+    /// Returns the requests that the node has.
+    pub fn give_up(&mut self, now: Instant, has_left: impl Fn(ConnId) -> bool) -> Vec<RequestId> {
+        let is_task_left = |id: usize| self.tasks.get(id).is_some_and(|task| has_left(task.job_id.conn));
+        self.flights.give_up(now, |owner| match owner {
+            Owner::Task { id, .. } => is_task_left(id),
+            Owner::Batch(id) => self.batches.awaiting(id).any(|to| match to {
+                ReplyTo::Job(job_id) => has_left(job_id.conn),
+                ReplyTo::Task(id) | ReplyTo::LastRun(id) => is_task_left(id),
+                ReplyTo::Part(_) | ReplyTo::Nobody => false,
+            }),
+        })
     }
 
     /// When the oldest write that is unanswered was first due.

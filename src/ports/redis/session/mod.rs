@@ -230,6 +230,11 @@ impl Sessions {
         }
     }
 
+    /// Whether a connection has ended, at least in the direction from its client.
+    pub(super) fn has_left(&self, conn: ConnId) -> bool {
+        self.sessions.get(&conn).is_none_or(|session| session.has_hung_up)
+    }
+
     /// A client sends no more. The requests that have arrived are still served.
     pub fn end_input(&mut self, conn: ConnId) {
         self.update(conn, |session| {

@@ -88,8 +88,8 @@ impl Settler {
         self.queue(settlement, due);
     }
 
-    /// Turns the releases that have not reached their leaders into returns, after a lapse of the node. A worker that has
-    /// got its element just before the lapse may have failed to note it over another connection.
+    /// Turns the releases that have not reached their leaders into returns, after a lapse of the node. A worker that
+    /// has got its element just before the lapse may have failed to note it over another connection.
     pub(super) fn doubt_releases(&mut self) {
         for settlement in self.waiting.iter_mut().chain(self.jobs.iter_mut().flat_map(|(_, job)| job)) {
             if let Verdict::Release(serial) = settlement.verdict {

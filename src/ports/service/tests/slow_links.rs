@@ -167,3 +167,72 @@ fn an_owner_that_hangs_while_a_long_step_is_in_transit_is_soon_down() {
         stage.cluster.node(1).hears_of(NodeId(3)).0 == Health::Down
     });
 }
+
+/// Lets a large write at node 3 be interrupted, and returns whether a newer write of its key stays.
+fn keeps_newer_write(mut stage: Stage, interrupt: impl Fn(&mut Stage, Client)) -> bool {
+    let old = stage.begin_large_set(3, "key");
+    stage.pass(1500);
+    interrupt(&mut stage, old);
+    let client = stage.redis(2, REDIS_PORT);
+    assert_eq!(stage.ask(client, "SET key new"), "+OK");
+    stage.pass(30_000);
+    stage.ask(client, "STRLEN key") == ":3"
+}
+
+#[test]
+fn a_large_write_does_not_run_after_its_client_has_left() {
+    for bug in [Mutant::OutliveClient, Mutant::RenewStoppedWrite] {
+        shows(bug, |stage| keeps_newer_write(stage, |stage, old| stage.hang_up(old, true)));
+    }
+}
+
+#[test]
+fn a_large_write_does_not_run_after_a_lapse_of_its_node() {
+    assert!(keeps_newer_write(stage(Level::NEWEST, Planted::NONE), |stage, _| {
+        stage.cluster.pause(3);
+        stage.pass(1300);
+        stage.cluster.resume(3);
+    }));
+}
+
+#[test]
+fn a_client_that_leaves_does_not_end_the_large_write_of_another() {
+    let mut stage = stage(Level::NEWEST, Planted::NONE);
+    let patient = stage.begin_large_set(3, "key");
+    stage.pass(100);
+    let impatient = stage.begin_large_set(3, "other");
+    stage.pass(1500);
+    stage.hang_up(impatient, true);
+    assert_eq!(stage.next(patient), "+OK");
+}
+
+#[test]
+fn a_relay_keeps_a_command_alive_only_while_the_node_of_its_client_is_there() {
+    let run = |mut stage: Stage, dies: bool| {
+        stage.cluster.connect_pairs(&[(1, 2), (2, 3)]);
+        stage.pass(3000);
+        stage.cluster.wires.bytes_per_second = Some(LARGE / 20);
+        let large = stage.begin_large_set(1, "large");
+        stage.pass(100);
+        let relayed = stage.redis(3, REDIS_PORT);
+        stage.send(relayed, "DEL large");
+        stage.pass(1000);
+        if dies {
+            stage.cluster.kill(3);
+        }
+        assert_eq!(stage.next(large), "+OK");
+        stage.pass(1000);
+        stage.ask(large, "EXISTS large")
+    };
+    assert_eq!(run(stage(Level::NEWEST, Planted::NONE), false), ":0");
+    shows(Mutant::OutliveForwarder, |stage| run(stage, true) == ":1");
+}
+
+#[test]
+fn a_large_transaction_reaches_its_leader_through_another_node() {
+    let mut stage = stage(Level::NEWEST, Planted::NONE);
+    let body =
+        format!(r#"{{"then": [{{"op": "put", "key": "large", "value": "{}"}}]}}"#, "x".repeat(LARGE / 3));
+    let response = stage.http(3, "POST /v1/txn?keyspace=redis-0&timeout_ms=30000", &body);
+    assert_eq!(response.status, 200, "{response:?}");
+}

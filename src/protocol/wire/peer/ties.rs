@@ -8,6 +8,8 @@ use twox_hash::XxHash3_64;
 
 /// The tie of all pub/sub messages. A receiver drops those that come after a gap.
 const POSTS: u64 = 0;
+/// The tie of all notes on waiting commands. If a command left its queue before it had entered, it would stay there.
+const WAIT_NOTES: u64 = 1;
 
 impl PeerRequest {
     /// The request's ties. It must follow the earlier requests on its link that have one of them.
@@ -18,6 +20,8 @@ impl PeerRequest {
         } else if let Self::Steps(steps) | Self::TimedSteps { steps, .. } = self {
             // An unlock that passed its lock would leave the key locked until somebody asks about it.
             steps.iter().map(|step| XxHash3_64::oneshot(&step.address.key)).collect()
+        } else if let Self::Wait(_) = self {
+            vec![WAIT_NOTES]
         } else {
             Vec::from_iter(matches!(self, Self::Post(_)).then_some(POSTS))
         }

@@ -22,7 +22,8 @@
 //!
 //! The time in which the link carries a large request, or large replies, is no reason to try another owner. The
 //! request's time limits are [renewed](renewals) meanwhile. A Redis command also outlasts its deadline while the link
-//! carries bytes, or while its leader says that another link does.
+//! carries bytes, or while its leader says that another link does. Only the client's own node decides that, and a relay
+//! follows its renewals.
 //!
 //! If this node and the leader are a majority, this node confirms a strong read itself, and the leader asks nobody.
 //!
@@ -85,6 +86,8 @@ pub(super) struct Forward {
     sends: u8,
     /// The last refusal for lack of room, for the write or for its hint.
     no_room: Option<Rejection>,
+    /// Whether this is a write whose client may have gone on elsewhere. It gets no more time.
+    is_stopped: bool,
     /// Whether the leader has said that it is overloaded.
     is_overloaded: bool,
     /// Whether this is a strong read to whose answer this node may still add its own vote.
@@ -200,6 +203,7 @@ impl Forward {
             by: checked.provenance(NodeId(0), env),
             sends: 0,
             no_room: None,
+            is_stopped: false,
             is_overloaded: false,
             unreadable: 0,
             tried: SmallVec::new(),
@@ -246,15 +250,27 @@ impl Forward {
         }
     }
 
-    /// If this is a write of a port, no further owner runs it. The receipt of a strong write is still looked for.
-    pub(super) fn stop_write_of_port(&mut self) {
-        if !self.to.is_port() || !matches!(self.request, DataRequest::Put { .. }) || is_read(&self.request) {
+    /// If this is a write, no further owner runs it, and its time limits are not renewed. The receipt of a strong write
+    /// is still looked for.
+    pub(super) fn stop_write(&mut self) {
+        if !matches!(self.request, DataRequest::Put { .. }) || is_read(&self.request) {
             return;
         }
+        self.is_stopped = true;
         if self.checked.is_strong() {
             self.checked.only_recalls = true;
         } else {
             self.sends = SENDS_MAX;
+        }
+    }
+
+    /// At a relay, takes over the deadline that the client's node has last given the request.
+    #[inline]
+    pub(super) fn follow_renewals(&mut self, renewals: &Renewals, env: &Env) {
+        if let ReplyTo::Forwarder(of) = self.to
+            && let Some(deadline) = renewals.deadline_of(of).filter(|&later| later > self.checked.deadline)
+        {
+            self.put_off(deadline, env.now());
         }
     }
 
@@ -484,7 +500,8 @@ impl Forward {
             && env.base.view.level() >= Level::TWELVE
             && !env.is_planted(Mutant::ForwardWithoutRenewal);
         let is_receiving = env.now() < env.peers.backlog(owner, Lane::Foreground).receiving_until;
-        if !(renews || is_receiving) || !env.hears(owner) || env.now() >= self.checked.deadline {
+        let is_awaited = self.may_get_time(env) && env.now() < self.checked.deadline;
+        if !((renews || is_receiving) && is_awaited && env.hears(owner)) {
             return;
         }
         self.outlast_delay(env);
@@ -506,24 +523,37 @@ impl Forward {
         env.base.send(owner, Lane::Foreground, self.id, renewal);
     }
 
-    /// Gives a request of a Redis client its whole time again, and returns whether it has. Other requests keep the
-    /// timeout that their caller has chosen.
+    /// Gives a request of a Redis client its whole time again, or at a relay tells the client's node of the delay.
+    /// Returns whether it has. Other requests keep the timeout that their caller has chosen.
     fn outlast_delay(&mut self, env: &mut Env) -> bool {
-        let is_of_redis = match self.to {
-            ReplyTo::Client { requester, .. } => requester.conn == local::CONN,
-            ReplyTo::Forwarder(_) | ReplyTo::Bundle(_) => is_redis(&self.request),
-        };
+        let now = env.now();
         // If the deadline has passed, this node has stalled, and the client may have gone on elsewhere.
-        let (now, is_awaited) = (env.now(), is_of_redis && env.now() < self.checked.deadline);
-        let (true, Phase::Asking { until, .. }) = (is_awaited, &mut self.phase) else { return false };
-        self.checked.deadline = self.checked.deadline.max(now.after_ms(REQUEST_TTL_MS.into()));
-        (self.delayed_at, env.base.delayed_at, *until) = (now, now, self.checked.deadline);
-        if let ReplyTo::Forwarder(to) = self.to
-            && env.base.view.level() >= Level::TWELVE
-        {
-            env.base.reply(to, PeerReply::Delayed);
+        if !self.may_get_time(env) || now >= self.checked.deadline {
+            return false;
         }
+        match self.to {
+            ReplyTo::Client { requester, .. } if requester.conn == local::CONN => env.base.delayed_at = now,
+            ReplyTo::Forwarder(to) if env.base.view.level() >= Level::TWELVE => {
+                env.base.reply(to, PeerReply::Delayed);
+                if !env.is_planted(Mutant::OutliveForwarder) {
+                    return true;
+                }
+            }
+            ReplyTo::Client { .. } | ReplyTo::Forwarder(_) | ReplyTo::Bundle(_) => return false,
+        }
+        self.put_off(self.checked.deadline.max(now.after_ms(REQUEST_TTL_MS.into())), now);
         true
+    }
+
+    fn may_get_time(&self, env: &Env) -> bool {
+        !self.is_stopped || env.is_planted(Mutant::RenewStoppedWrite)
+    }
+
+    fn put_off(&mut self, deadline: Instant, now: Instant) {
+        (self.checked.deadline, self.delayed_at) = (deadline, now);
+        if let Phase::Asking { until, .. } = &mut self.phase {
+            *until = deadline;
+        }
     }
 
     /// Whether the request may travel in parts. Its message is somewhat longer than its key and value.

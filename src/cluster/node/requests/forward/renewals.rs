@@ -30,6 +30,13 @@ impl Renewals {
         }
     }
 
+    /// The deadline of the latest renewal of a request that arrived before it.
+    #[inline]
+    pub(super) fn deadline_of(&self, of: Requester) -> Option<Instant> {
+        let sends = (of.conn, of.request, 0)..=(of.conn, of.request, u64::MAX);
+        self.0.range(sends).next_back().map(|(_, limits)| limits.deadline)
+    }
+
     /// The deadline of a request that has just arrived, if a renewal still allows it to begin.
     #[inline]
     pub fn take(&mut self, of: Requester, sent_us: u64, now: Instant) -> Option<Instant> {

@@ -276,19 +276,28 @@ impl Strong {
         self.sweep.end_rests();
     }
 
-    /// Lets the ports' writes only look for their receipts from now on. Refuses the whole transactions that this node
-    /// coordinates, so that their tasks decide whether to send them again.
-    pub(super) fn stop_writes_of_ports(&mut self) {
+    /// Lets the writes of these requesters only look for their receipts from now on.
+    pub(super) fn stop_writes(&mut self, is_meant: impl Fn(ReplyTo) -> bool) {
+        for job in self.jobs.iter_mut() {
+            if let Work::Call(call) = &mut job.work
+                && is_meant(call.to)
+                && !call.is_read()
+            {
+                call.checked.only_recalls = true;
+            }
+        }
+    }
+
+    /// Refuses the whole transactions that this node coordinates, so that their tasks decide whether to send them
+    /// again.
+    pub(super) fn refuse_own_transactions(&mut self) {
         for id in self.jobs.iter().map(|job| job.id).collect::<Vec<_>>() {
-            match self.jobs.get_mut(id).map(|job| &mut job.work) {
-                Some(Work::Call(call)) if call.to.is_port() && !call.is_read() => {
-                    call.checked.only_recalls = true;
-                }
-                Some(Work::Step(call)) if call.to.conn.is_none() && writes_whole(&call.step) => {
-                    self.stepped.push(call.refusal(Rejection::Expired));
-                    self.jobs.remove(id);
-                }
-                Some(_) | None => {}
+            if let Some(Work::Step(call)) = self.jobs.get_mut(id).map(|job| &mut job.work)
+                && call.to.conn.is_none()
+                && writes_whole(&call.step)
+            {
+                self.stepped.push(call.refusal(Rejection::Expired));
+                self.jobs.remove(id);
             }
         }
     }

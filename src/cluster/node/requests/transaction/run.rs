@@ -12,11 +12,13 @@
 //! while it holds lower keys, and runs cannot deadlock.
 
 use super::finish::{Finish, Inquire, unlocks};
+use super::phase::writes_whole;
 use super::plan::split;
 use super::task::{Client, Next, Replies, Task, only};
 use crate::env::Env;
 use crate::limits::LOCK_BREAK_MS;
 use bytes::Bytes;
+use gtstore_protocol::limits::links::WHOLE_BYTES_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::tag_beside;
 use gtstore_protocol::types::{OpId, Stamp};
@@ -198,6 +200,12 @@ impl Runner {
             return self.begin_run(env);
         }
         let step = Step::Whole { run: self.run, plan: Arc::clone(&self.plan) };
+        // Without locks, a write must reach its leader within a second. A large one may need longer on a slow link.
+        let is_led_here =
+            view.shard_of(&self.record()).and_then(|shard| env.acting_leader_of(shard)) == Some(env.me());
+        if writes_whole(&step) && step.bytes() > WHOLE_BYTES_MAX && !is_led_here {
+            return self.begin_run(env);
+        }
         self.stage = Stage::Whole;
         self.client.awaits_locks(vec![(self.record(), step)], 0, env)
     }
