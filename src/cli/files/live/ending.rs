@@ -47,7 +47,12 @@ impl Ending {
                 let is_vouched =
                     |it: &Doubt| matches!(it, Doubt::Silent(_)) && sentinels.vouch_since(self.since);
                 let doubt = finding.doubt.clone().filter(|doubt| !is_vouched(doubt));
-                doubt.or(is_behind.then_some(Doubt::Behind)).or_else(|| sentinels.doubt(now))
+                // A firewall that refuses connections to a replica also keeps most sentinels away.
+                let walled = finding.refusing.clone().filter(|_| sentinels.are_silent_since(self.since));
+                doubt
+                    .or(walled.map(Doubt::Silent))
+                    .or(is_behind.then_some(Doubt::Behind))
+                    .or_else(|| sentinels.doubt(now))
             }
         };
         match doubt {

@@ -51,6 +51,8 @@ pub(super) struct Finding {
     pub(super) goal: u64,
     /// The gravest doubt.
     pub(super) doubt: Option<Doubt>,
+    /// A server that has left, and whose address refuses connections. Its process has ended, or a firewall answers.
+    pub(super) refusing: Option<Peer>,
 }
 
 /// The servers that replicate with the source now.
@@ -59,6 +61,8 @@ struct Attached {
     peers: BTreeSet<Peer>,
     /// Their number, with the source. `peers` may have the source too, under the address that its master sees.
     size: usize,
+    /// The replicas that are listed for the first time, and are already cut off. They are missed from the start.
+    unheard: usize,
     goal: u64,
 }
 
@@ -71,7 +75,7 @@ impl Group {
     pub(super) fn inspect(&mut self, info: &Info, ask: Ask<'_>) -> Finding {
         let history = info.field("master_replid").unwrap_or_default();
         let attached = self.climb(info, history, ask);
-        self.size_max = self.size_max.max(attached.size);
+        self.size_max = self.size_max.max(attached.size + attached.unheard);
         let is_due = |peer: &Peer, member: &Member| match member.contact {
             Contact::Untried => true,
             Contact::Works => !attached.peers.contains(peer),
@@ -94,6 +98,7 @@ impl Group {
         );
         // A replica that restarts may come back at another address. It is not missed if the group has its size again.
         let is_whole = attached.size == self.size_max;
+        let mut refusing = None;
         self.members.retain(|peer, member| {
             let is_known = answers.get(peer).is_some_and(|answer| member.learn(peer, answer, history));
             if attached.peers.contains(peer) {
@@ -104,11 +109,13 @@ impl Group {
                 return answers.get(peer).is_some_and(Result::is_ok) && is_known;
             } else if !is_known {
                 doubts.push(Doubt::Silent(peer.clone()));
+            } else if answers.get(peer).is_some_and(Result::is_err) {
+                refusing = Some(peer.clone());
             }
             true
         });
         let doubt = doubts.into_iter().min_by_key(|doubt| (!doubt.is_final(), !doubt.is_alarming()));
-        Finding { history: history.to_owned(), goal: attached.goal, doubt }
+        Finding { history: history.to_owned(), goal: attached.goal, doubt, refusing }
     }
 
     /// Goes from the source up to its master, if it is a replica, and notes the replicas of each server on the way.
@@ -117,6 +124,7 @@ impl Group {
         let (mut server, mut info) = (self.source.clone(), info.clone());
         for _ in 0..SOURCE_CHAIN_MAX {
             for (replica, is_lively) in replicas(&info, &server) {
+                attached.unheard += usize::from(!is_lively && !self.members.contains_key(&replica));
                 self.admit(&replica);
                 attached.size += usize::from(is_lively && attached.peers.insert(replica));
             }

@@ -92,6 +92,8 @@ struct Run<'a> {
     counts: Counts,
     /// Looks for a server that replaces the source; `None` without `--follow`.
     lookout: Option<Lookout>,
+    /// What the link of the last copy has heard of the source's sentinels.
+    sentinels: Option<Sentinels>,
 }
 
 pub(crate) fn import(options: &StoreOptions, out: &mut Output<'_>, asked: &Live) -> CommandResult {
@@ -186,7 +188,7 @@ impl<'a> Run<'a> {
                 .map_err(|error| unreadable(asked, &error))?;
         }
         let lookout = asked.follows.then(|| Lookout::start(source.dialer.clone(), &info)).transpose()?;
-        Ok(Self { asked, source, info, counts: Counts::default(), lookout })
+        Ok(Self { asked, source, info, counts: Counts::default(), lookout, sentinels: None })
     }
 
     /// Copies one snapshot, and follows the changes behind it if that was asked for. `history` is the replication id
@@ -225,6 +227,7 @@ impl<'a> Run<'a> {
         let copied = copy();
         mover.progress.clear();
         *history = mover.link.as_ref().map(|link| link.received().history);
+        self.sentinels = mover.link.as_ref().map(Link::sentinels);
         copied
     }
 
@@ -242,7 +245,8 @@ impl<'a> Run<'a> {
                 let received = link::receive(&mut connection, follows, &mut unless_interrupted, &mut show)?;
                 let link = follows.then(|| {
                     let has_subscribers = self.info.number("pubsub_channels") != Some(0);
-                    let sentinels = Sentinels::new(dialer.address.aliases(), has_subscribers, Instant::now());
+                    let sentinels = Sentinels::new(dialer.address.aliases(), has_subscribers, Instant::now())
+                        .knowing(self.sentinels.as_ref());
                     Link::open(dialer.clone(), connection, received.position.clone(), sentinels)
                 });
                 Ok((received, link.transpose()?))

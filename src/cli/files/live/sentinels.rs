@@ -82,9 +82,21 @@ impl Sentinels {
         self.choices.values().find(is_open).map(|choice| Doubt::Named(choice.master.clone()))
     }
 
-    /// Whether most sentinels have kept to their choice since `time`. A minority may be cut off with the old master.
+    /// Takes over the sentinels that an earlier link has heard, so that a minority of them does not pass for all.
+    pub(super) fn knowing(self, earlier: Option<&Self>) -> Self {
+        Self { heard_at: earlier.map(|it| it.heard_at.clone()).unwrap_or_default(), ..self }
+    }
+
+    /// Whether most sentinels have kept to their choice since `time`. A minority may be cut off with the old master,
+    /// and a lone one may have been so before the others could be heard.
     pub(super) fn vouch_since(&self, time: Instant) -> bool {
-        self.heard_at.values().filter(|&&at| at >= time).count() * 2 > self.heard_at.len()
+        self.heard_at.len() > 1 && !self.are_silent_since(time)
+    }
+
+    /// Whether the source has sentinels, and at most half of them have been heard since `time`.
+    pub(super) fn are_silent_since(&self, time: Instant) -> bool {
+        let heard = self.heard_at.values().filter(|&&at| at >= time).count();
+        !self.heard_at.is_empty() && heard * 2 <= self.heard_at.len()
     }
 }
 

@@ -62,13 +62,17 @@ pub(in crate::files) fn check_path(file: &str) -> io::Result<Standing> {
     else {
         return Ok(Standing::Unrelated);
     };
-    let name = Compression::of_name(name).0;
+    // Beside its original, a compressed part is only a copy, which may lack the later writes.
+    let (is_copy, name) = match Compression::of_name(name).0 {
+        plain if plain != name => (directory.join(plain).exists(), plain),
+        _ => (false, name),
+    };
     if let Some(manifest) = name.strip_suffix(MANIFEST).and_then(|stem| Manifest::read(directory, stem)) {
         return Err(manifest.refuse("the manifest of an append-only directory"));
     }
     // After an upgrade from Redis 6, the base file is the old append-only file, and its name is the bare stem.
     match (Manifest::read(directory, stem_of(name).unwrap_or(name)), stem_of(name)) {
-        (Some(manifest), _) if manifest.is_all_in(name) => Ok(Standing::Whole),
+        (Some(manifest), _) if manifest.is_all_in(name) && !is_copy => Ok(Standing::Whole),
         (Some(manifest), _) => Err(manifest.refuse(PART)),
         (None, Some(stem)) => Err(refuse_apart(PART, Some(stem))),
         (None, None) => Ok(Standing::Unrelated),
@@ -163,7 +167,8 @@ fn refuse_apart(what: &str, stem: Option<&str>) -> io::Error {
 fn way_through_server(parent: &str, name: &str, stem: &str) -> String {
     format!(
         "If its server still runs, use 'gtstore import redis://HOST'. Otherwise let redis-server or valkey-server load \
-         the whole directory, and import from there:\n  \
+         the whole directory, and import from there. The directory must have its manifest. Without that, the server \
+         starts empty and may overwrite the files, so keep a copy of them:\n  \
          redis-server --bind 127.0.0.1 --port 6390 --save '' --appendonly yes --dir {parent} --appenddirname {name} \
          --appendfilename {stem}\n  \
          gtstore import redis://127.0.0.1:6390"

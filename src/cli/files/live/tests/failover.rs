@@ -183,7 +183,7 @@ fn an_import_ends_only_on_evidence_from_after_the_silence() {
     let start = Instant::now();
     let at = |seconds| start + Duration::from_secs(seconds);
     let (lag, mut sentinels, mut ending) = (Lag::new(at(0), 50), sentinels(at(0)), Ending::new(at(5)));
-    let finding = |doubt| Finding { history: "h".to_owned(), goal: 50, doubt };
+    let finding = |doubt| Finding { history: "h".to_owned(), goal: 50, doubt, refusing: None };
     let mut judge = |now, began, doubt, sentinels: &Sentinels| {
         ending.judge(now, &lag, Some((at(began), &finding(doubt))), sentinels)
     };
@@ -208,7 +208,7 @@ fn a_copy_that_was_behind_the_master_must_reach_it_and_be_quiet_again() {
     let at = |seconds| start + Duration::from_secs(seconds);
     let (mut lag, mut ending) = (Lag::new(at(0), 50), Ending::new(at(5)));
     let mut judge = |seconds, lag: &Lag, goal| {
-        let finding = Finding { history: "h".to_owned(), goal, doubt: None };
+        let finding = Finding { history: "h".to_owned(), goal, doubt: None, refusing: None };
         ending.judge(at(seconds), lag, Some((at(seconds), &finding)), &sentinels(at(0)))
     };
     lag.note_sample(at(6), 50);
@@ -217,4 +217,42 @@ fn a_copy_that_was_behind_the_master_must_reach_it_and_be_quiet_again() {
     assert_eq!(judge(7, &lag, 95), Verdict::Wait(Doubt::Behind));
     lag.note_sample(at(8), 90);
     assert_eq!(judge(8, &lag, 99), Verdict::Complete);
+}
+
+#[test]
+fn a_replica_that_was_cut_off_before_the_import_began_is_missed() {
+    let mut group = Group::new(peer("a"));
+    inspect(&mut group, &WITH_B.replace("lag=1", "lag=9"), &[]);
+    assert_eq!(inspect(&mut group, ALONE, &[]).doubt, Some(Doubt::Silent(peer("b"))));
+}
+
+#[test]
+fn a_replica_that_refuses_connections_is_a_doubt_if_the_sentinels_have_fallen_silent_too() {
+    let start = Instant::now();
+    let at = |seconds| start + Duration::from_secs(seconds);
+    let finding = Finding { goal: 50, ..inspect(&mut pair(REPLICA), ALONE, &[("b", REFUSES)]) };
+    let judge = |sentinels: &Sentinels| {
+        Ending::new(at(5)).judge(at(7), &Lag::new(at(0), 50), Some((at(5), &finding)), sentinels)
+    };
+    let mut heard = sentinels(at(0));
+    assert_eq!(judge(&heard), Verdict::Complete, "there are no sentinels");
+    heard.note(&hello("s", "a", 0), "h", at(1));
+    assert_eq!(judge(&heard), Verdict::Wait(Doubt::Silent(peer("b"))));
+    heard.note(&hello("s", "a", 0), "h", at(6));
+    assert_eq!(judge(&heard), Verdict::Complete);
+}
+
+#[test]
+fn a_minority_of_the_sentinels_does_not_vouch_even_on_a_new_link() {
+    let (start, mut first) = (Instant::now(), sentinels(Instant::now()));
+    first.note(&hello("s", "a", 0), "h", start);
+    assert!(!first.vouch_since(start), "it may be one of three");
+    for sentinel in ["t", "u", "v", "w"] {
+        first.note(&hello(sentinel, "a", 0), "h", start);
+    }
+    let (later, mut second) = (start + Duration::from_secs(9), sentinels(start).knowing(Some(&first)));
+    for (sentinel, vouches) in [("s", false), ("t", false), ("u", true)] {
+        second.note(&hello(sentinel, "a", 0), "h", later);
+        assert_eq!(second.vouch_since(later), vouches);
+    }
 }

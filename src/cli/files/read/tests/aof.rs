@@ -88,3 +88,10 @@ fn without_its_name_a_part_is_known_by_its_content() {
     read_in(&directory(&[(BASE, b""), (INCR, &stamped), (MANIFEST, LISTED.as_bytes())]), INCR).is("c=3");
     piped(SET).is("c=3").says("append-only");
 }
+
+#[test]
+fn a_compressed_copy_of_a_part_is_refused_beside_its_original() {
+    let copy = format!("{INCR}.gz");
+    let parts = directory(&[(BASE, b""), (INCR, SET), (&copy, SET), (MANIFEST, LISTED.as_bytes())]);
+    read_in(&parts, &copy).is_refused("only a part");
+}
