@@ -14,7 +14,7 @@
 #               lost anything. --peer names Valkey's program, or redis-server. It takes about 5 minutes.
 #   libraries   25 busy workers of a job library go through --count faults for each durability. It fails if a job is
 #               lost, or if Sidekiq or Celery gets one later than 15 seconds after a fault or repeats more than two for
-#               each connection. It also knows rq and bullmq. Needs tests/applications/install.sh, and 12 minutes.
+#               each connection. It also knows rq and bullmq. Needs tests/applications/install.sh, and 15 minutes.
 #   orderly     Workers and one-shot clients take jobs while the nodes are stopped and started in turn. It fails if a
 #               job is lost or comes twice. It takes about 3 minutes.
 #   judge       Tests the judge on histories with known losses. It needs only Python.

@@ -8,8 +8,9 @@ from itertools import pairwise
 from math import inf
 from typing import NamedTuple
 
-# Workers take jobs ahead and run them side by side, so a job may run this long before or after its turn.
-DISORDER_S = 1.0
+# Workers take jobs ahead and run them side by side, so a job may run this long before or after its turn. A fault also
+# repeats jobs that ran up to this long before it.
+DISORDER_S = 1.5
 
 
 def writes_lost(acknowledged: Mapping[str, int], found: Mapping[str, int | None]) -> int:

@@ -28,6 +28,9 @@ REPEATS_PER_CONNECTION = 2
 RETURN_S = 15
 # Between faults. It is longer than the judge's DISORDER_S, so that each job belongs to one fault.
 CALM_S = 2
+# The least time between the beginnings of two faults. A job that the next fault hit again as it came back would wait
+# twice, and the judge would charge both waits to the first.
+APART_S = 11
 
 
 class Step(NamedTuple):
@@ -119,7 +122,7 @@ class Trial:
             fail(f"Workers of {self.library} have run no job for {PATIENCE_S} seconds.{tails}")
 
     def suffer(self, step: Step) -> None:
-        calm = time.monotonic() + CALM_S
+        calm = max([time.monotonic() + CALM_S, *(last + APART_S for last in self.beginnings[-1:])])
         self.store.count_returned()
         sleep_until(calm)
         master = self.store.master()
