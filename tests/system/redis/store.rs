@@ -288,7 +288,11 @@ fn a_refused_command_on_a_large_collection_gives_the_true_reason_and_removes_not
         assert_eq!(client.ask(&format!("SET {key} text")), "OK");
         assert!(client.ask(&format!("LMOVE {{q}} {key} LEFT LEFT")).starts_with("-WRONGTYPE"));
     }
+    // The loan of a pop is a write, and counts toward the limit of its step.
+    assert!(client.ask("LMPOP 2 {q}none {q} LEFT COUNT 90").contains("would exceed the limit of a step"));
     assert_eq!(client.ask("LLEN {q}"), "90");
+    keyspace(&cluster, "set redis-0 --lost-pops drop");
+    cluster.await_table();
     // A command on several keys can run at the node that was asked, where a reply may be larger.
     assert_eq!(client.run("LMPOP 2 {q}none {q} LEFT COUNT 90").items()[1].items().len(), 90);
 }
