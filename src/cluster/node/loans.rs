@@ -7,7 +7,7 @@ use crate::replica::ballot_of;
 use gtstore_engine::LoanName;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Level;
-use gtstore_protocol::types::{Ballot, Health, Instant};
+use gtstore_protocol::types::{Ballot, Instant};
 
 /// The time between the wish to stop and the stop. A stopping node serves no request, so it could settle no loan.
 #[derive(Debug, Default)]
@@ -49,8 +49,7 @@ impl Node {
     #[must_use]
     pub fn last_failure_of_peer(&self, now: Instant) -> Option<Instant> {
         let peers = &self.env.peers;
-        let failed =
-            peers.all().filter(|&peer| peers.health(peer) != Health::Up && !peers.heartbeat(peer).will_stop);
+        let failed = peers.all().filter(|&peer| peers.has_failed(peer));
         let silent_ms = failed.filter_map(|peer| peers.silent_ms(peer, now)).min()?;
         Some(Instant(now.0.saturating_sub(u64::from(silent_ms) * 1000)))
     }

@@ -117,6 +117,8 @@ struct Peer {
     heartbeat: Heartbeat,
     /// Whether the peer has restarted or been down since that heartbeat.
     is_heartbeat_stale: bool,
+    /// Whether the peer has been up since it last announced a stop. Until then, its silence is no failure.
+    is_in_service: bool,
     /// The incarnation on the foreground link, once the peer has introduced itself.
     life: Option<Incarnation>,
     /// The incarnation that the peer named last, on any link.
@@ -169,6 +171,7 @@ impl Peer {
             witness: None,
             heartbeat: Heartbeat::default(),
             is_heartbeat_stale: false,
+            is_in_service: false,
             life: None,
             last_life: None,
             restored: None,
@@ -532,12 +535,19 @@ impl Peers {
     /// Stores a peer's heartbeat if it is newer than the known one. Returns whether it was.
     pub fn note_heartbeat(&mut self, node: NodeId, heartbeat: Heartbeat) -> bool {
         self.incarnations.hear(node, heartbeat.lived);
+        let is_up = self.health(node) == Health::Up;
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         let is_news = (heartbeat.starts, heartbeat.beat) > (peer.heartbeat.starts, peer.heartbeat.beat);
         if is_news {
             (peer.heartbeat, peer.is_heartbeat_stale) = (heartbeat, false);
         }
+        peer.is_in_service = !peer.heartbeat.will_stop && (peer.is_in_service || is_up);
         is_news
+    }
+
+    /// Whether a peer has fallen silent without announcing a stop. One that joins or restarts has not.
+    pub fn has_failed(&self, node: NodeId) -> bool {
+        self.health(node) != Health::Up && self.peers.get(&node).is_some_and(|peer| peer.is_in_service)
     }
 
     /// A peer's latest known heartbeat.
