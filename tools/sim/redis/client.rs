@@ -18,6 +18,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The longest time from the sending of a pipeline to the end of its mishap, in microseconds.
 const MISHAP_US_MAX: u64 = 20_000;
+/// How long a client waits after a sentinel has closed its connection, in microseconds. Without a pause it would ask
+/// without end, while hardly any time passes.
+const ASK_AGAIN_US: u64 = 100_000;
 /// How long a client waits for a node that is out, in microseconds. The node has noticed its outage by then, even with
 /// the longest round trip that it allows for.
 const TIMEOUT_US: u64 = 1_600_000;
@@ -183,6 +186,10 @@ impl Client {
                 if reply.is_some() || is_out || !world.is_connected(conn) {
                     world.disconnect(conn);
                     self.route = if reply.is_some() { Route::Any } else { Route::Lost };
+                    if reply.is_none() {
+                        self.next_us = world.now_us + ASK_AGAIN_US;
+                        world.order(ASK_AGAIN_US, Outside::Client(any));
+                    }
                 }
                 return reply.map(|reply| sentinels::named(&reply, world).unwrap_or(any));
             }
