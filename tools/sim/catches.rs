@@ -73,7 +73,6 @@ pub const CATCHES: &[Catch] = &[
     bug(EvictOneAlone, Eventual, 19, ""),
     bug(RelocateByOldOwners, Placements, 0, "did not become whole"),
     bug(RelocateWithoutStream, Placements, 12, "is no prefix"),
-    bug(MoveHomeAlone, Placements, 139, "is not linearizable"),
     bug(JoinUnheard, Eventual, 0, "no owner hears it"),
     bug(KeepStalledJoin, Strong, 0, "is not served when a join has stalled"),
     bug(JoinWithoutDisk, Strong, 0, "is not served when a join has stalled"),

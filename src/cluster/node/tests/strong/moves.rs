@@ -97,3 +97,19 @@ fn a_learner_whose_empty_shard_has_moved_away_is_one_no_more() {
     assert!(cluster.node(3).engine().votes(calls::SHARD).is_learner);
     cluster.until(|cluster| !cluster.node(3).engine().votes(calls::SHARD).is_learner);
 }
+
+#[test]
+fn a_move_of_a_home_takes_the_keys_of_all_sectors_along() {
+    shows(Mutant::MoveHomeAlone, ["1"], ["0"], |planted| {
+        let options = crate::Options { planted, ..crate::tests::options("") };
+        let mut cluster = Cluster::begin_with((4, 3), Durability::Sync, options, |table| {
+            table.sectors = vec![table.sectors[0].clone(); 16];
+            table.homes.now.insert(calls::SHARD.0, calls::SHARD.1);
+            assert_ne!(table.sector_of(b"k"), calls::SHARD.1);
+        });
+        assert_eq!(cluster.put(1, "a"), "applied");
+        cluster.begin_move(&[1, 2, 3, 4]);
+        cluster.pass(3000);
+        [cluster.host(4).node.heartbeat().vitals.keys.to_string()]
+    });
+}
