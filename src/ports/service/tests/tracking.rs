@@ -4,6 +4,7 @@ use super::stage::{Client, REDIS_PORT, Stage};
 use crate::limits::{REDIS_TRACKED_BYTES_MAX, REDIS_TRACKED_KEY_BYTES, REDIS_TRACKING_SILENCE_MS};
 use gtstore_node::testing::STEP_MS;
 use gtstore_protocol::memory::Budget;
+use gtstore_protocol::mutant::{Mutant, Planted};
 
 fn invalidation(key: &str) -> String {
     format!(">2 invalidate *1 {key}")
@@ -94,5 +95,17 @@ fn the_oldest_keys_are_invalidated_when_the_tracked_ones_pass_their_part_of_the_
         stage.pass(100);
         heard += &stage.heard(reader);
         assert_eq!(heard.replace(":0", "").trim(), invalidation(&key(oldest)));
+    }
+}
+
+#[test]
+fn a_node_that_hears_most_nodes_but_too_few_owners_closes_its_caching_clients() {
+    for (planted, is_closed) in [(Planted::NONE, true), (Planted::one(Mutant::TrackWhenCutOff), false)] {
+        let mut stage = Stage::planted(5, planted);
+        let client = track(&mut stage, 4, "ON");
+        stage.ask(client, "GET key");
+        stage.cluster.connect_pairs(&[(1, 2), (1, 3), (2, 3), (1, 5), (2, 5), (3, 5), (3, 4), (4, 5)]);
+        stage.pass(6000);
+        assert_eq!(stage.is_closed(client), is_closed);
     }
 }
