@@ -63,8 +63,6 @@ pub(super) struct Pipeline {
     bytes: String,
     /// How many of the bytes have been sent.
     sent_bytes: usize,
-    /// Whether the bytes were sent during an outage of the node.
-    is_in_network: bool,
     /// The replies that are still to come, in order.
     awaited: VecDeque<Awaited>,
     mishap: Option<Mishap>,
@@ -161,7 +159,6 @@ impl Client {
             sent_us,
             bytes,
             sent_bytes,
-            is_in_network: world.outage_of(node).is_some(),
             awaited,
             mishap,
             resume_us,
@@ -294,7 +291,9 @@ impl Pipeline {
             return Vec::new();
         }
         world.disconnect(self.conn);
-        self.lose(if self.is_in_network { 0 } else { self.sent_bytes })
+        // Bytes from an earlier outage have arrived when that ended, while the client still waited for them.
+        let is_in_network = outage.since_us <= self.sent_us;
+        self.lose(if is_in_network { 0 } else { self.sent_bytes })
     }
 
     /// Ends all operations without a reply. A command or MULTI that is not whole within the first `arrived` bytes must
