@@ -74,6 +74,17 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         Self { hasher, buckets: Vec::new(), entries: Vec::new(), next: 1, capacity: capacity.max(1) }
     }
 
+    /// Changes the capacity. The newest entries stay, in their order.
+    pub fn set_capacity(&mut self, capacity: usize) {
+        if capacity.max(1) != self.capacity {
+            let (oldest, mut entries) = (self.place(self.next), std::mem::take(&mut self.entries));
+            entries.rotate_left(oldest);
+            *self = Self::new(capacity);
+            let dropped = entries.len().saturating_sub(self.capacity);
+            entries.into_iter().skip(dropped).for_each(|(key, value)| self.insert(key, value));
+        }
+    }
+
     /// Inserts an entry. An existing entry for the key is replaced and keeps its age.
     pub fn insert(&mut self, key: K, value: V) {
         let hash = self.hasher.hash_one(&key);
@@ -190,6 +201,18 @@ fn check_of(hash: u64) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_new_capacity_keeps_the_newest_entries() {
+        let mut map = Lookup::new(4);
+        let held = |map: &Lookup<u8, ()>| Vec::from_iter((0..9).filter(|key| map.get(key).is_some()));
+        (0..6).for_each(|key| map.insert(key, ()));
+        map.set_capacity(5);
+        (6..8).for_each(|key| map.insert(key, ()));
+        assert_eq!(held(&map), [3, 4, 5, 6, 7]);
+        map.set_capacity(2);
+        assert_eq!(held(&map), [6, 7]);
+    }
 
     #[test]
     fn the_oldest_is_forgotten_when_it_is_full() {

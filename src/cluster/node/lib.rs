@@ -203,6 +203,14 @@ impl Node {
         allowance
     }
 
+    /// Changes the memory that the node may use. The pressure, the cache and the caps on buffers follow at the next
+    /// [reading](Self::note_memory).
+    pub fn set_budget(&mut self, budget: Budget) {
+        self.env.base.options.budget = budget;
+        self.env.base.pending_bytes_max = budget.cap(limits::PENDING_BYTES_MAX);
+        self.env.replica.set_budget(budget);
+    }
+
     /// Whether requests wait for the next [reading](Self::note_memory).
     #[must_use]
     pub fn awaits_reading(&self) -> bool {

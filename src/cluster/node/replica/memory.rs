@@ -92,6 +92,11 @@ impl Gauge {
         }
     }
 
+    /// Changes the budget. The pressure follows at the next reading.
+    pub(super) fn set_budget(&mut self, budget: Budget) {
+        (self.budget, self.plateau) = (budget, Plateau::default());
+    }
+
     /// Takes a reading, and logs if it changes what users see.
     pub(super) fn look(&mut self, now: Reading) {
         // `uncounted` follows the changes of resident memory that the counted memory does not explain. Counted memory

@@ -56,6 +56,7 @@ use gtstore_engine::{
 };
 use gtstore_protocol::clock::HybridClock;
 use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Dot, Fence, Incarnation, Instant, KeyspaceId, Shard};
@@ -173,6 +174,13 @@ impl Replica {
         };
         replica.resume_return();
         Ok(replica)
+    }
+
+    /// Fits everything that is sized by the memory budget to a new one.
+    pub fn set_budget(&mut self, budget: Budget) {
+        self.engine.limit_backlog(budget);
+        self.recent.set_budget(budget);
+        self.memory.set_budget(budget);
     }
 
     /// The dot for a new write. It is above all that the held object and the client's context claim of this actor: a

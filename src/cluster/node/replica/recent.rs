@@ -47,7 +47,11 @@ impl Hash for WriteName {
 
 impl RecentWrites {
     pub(super) fn new(budget: Budget) -> Self {
-        Self(Lookup::new(budget.scale(4 * REPLY_TABLE_MAX).min(REPLY_TABLE_MAX)))
+        Self(Lookup::new(capacity(budget)))
+    }
+
+    pub(super) fn set_budget(&mut self, budget: Budget) {
+        self.0.set_capacity(capacity(budget));
     }
 
     /// Remembers a write that this node coordinates.
@@ -75,4 +79,8 @@ impl RecentWrites {
     pub fn prefetch(&self, names: impl Iterator<Item = WriteName>) {
         self.0.prefetch(names);
     }
+}
+
+fn capacity(budget: Budget) -> usize {
+    budget.scale(4 * REPLY_TABLE_MAX).min(REPLY_TABLE_MAX)
 }

@@ -58,3 +58,13 @@ fn peers_hear_of_the_lack_of_memory_in_a_form_that_their_level_knows() {
         assert_eq!((heard.lacks_memory, heard.vitals.room), (lacks_memory, room));
     }
 }
+
+#[test]
+fn a_budget_that_changes_is_followed_down_and_up() {
+    let mut stage = stage_at(Level::ELEVEN);
+    for (percent, pressure) in [(50, Pressure::Last), (100, Pressure::Ample), (60, Pressure::Short)] {
+        let budget = Budget { bytes: percent * PERCENT + MEMORY_RESERVE_BYTES };
+        stage.node.set_budget(budget);
+        assert_eq!((fill(&mut stage, 46), stage.node.budget()), (pressure, budget), "{percent} %");
+    }
+}

@@ -56,6 +56,12 @@ impl Interpreter {
         self
     }
 
+    /// The budget that was given to [`Interpreter::within`].
+    #[must_use]
+    pub fn budget(&self) -> Budget {
+        self.budget
+    }
+
     /// Whether scripts give the results here that they give on the other nodes of a cluster at this level.
     #[must_use]
     pub fn suits(&self, level: Level) -> bool {

@@ -420,7 +420,7 @@ impl Runner {
         let answers = running.failure.take().map_or(Ok(answers), Err);
         let level = local.table.map(|table| table.level).unwrap_or_default();
         self.budget = local.node.budget();
-        if !self.scripts.suits(level) {
+        if !self.scripts.suits(level) || self.scripts.budget() != self.budget {
             self.scripts = Interpreter::new(local.node.script_clock(), level).within(self.budget);
         }
         let scripts = &self.scripts;

@@ -227,11 +227,10 @@ impl<'a> Attempt<'a> {
     ) -> Result<T, Later> {
         let Self { rules, scope, patient_until, .. } = *self;
         let (room, reached) = (Cell::new(self.room), RefCell::new(reached));
-        let level = env.base.view.level();
-        if !self.leader.scripts.suits(level) {
-            self.leader.scripts = Rc::new(
-                Interpreter::new(env.base.options.script_clock, level).within(env.base.options.budget),
-            );
+        let (level, budget) = (env.base.view.level(), env.base.options.budget);
+        if !self.leader.scripts.suits(level) || self.leader.scripts.budget() != budget {
+            self.leader.scripts =
+                Rc::new(Interpreter::new(env.base.options.script_clock, level).within(budget));
         }
         let scripts = env.base.options.runs_scripts.then(|| Rc::clone(&self.leader.scripts));
         let keyspace = env.table().and_then(|table| table.keyspaces.get(&scope.keyspace()));
