@@ -10,7 +10,7 @@ use crate::run::Settings;
 use crate::{Error, may_pass};
 use gtstore_protocol::client::{Call, ErrorKind};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{Conflict, Durability, Level, Table, WhenFull};
+use gtstore_protocol::ring::{Conflict, Durability, Level, Table};
 use gtstore_protocol::types::{ClusterId, KeyspaceId};
 
 const LOST_MAJORITY: &str = "has lost a majority of its replicas, and may lack keys or have older values";
@@ -26,7 +26,7 @@ pub(crate) struct Keyspace {
     conflict: Conflict,
     /// The keyspace's durability is `sync`, so its writes survive a power loss, as the mirror's record does.
     pub(crate) is_synced: bool,
-    /// The keyspace has a size limit, at which it evicts keys.
+    /// The keyspace evicts keys when it has no room.
     evicts: bool,
     /// The epoch in which the keyspace last lost a majority of its replicas, or 0. Only strong keyspaces record that.
     pub(crate) loss: u64,
@@ -48,7 +48,7 @@ impl Keyspace {
             origin: table.origin_of(id),
             conflict: keyspace.settings.conflict,
             is_synced: keyspace.settings.durability == Durability::Sync,
-            evicts: limits.bytes_max > 0 && limits.when_full == WhenFull::Evict,
+            evicts: limits.evicts(),
             loss: table.losses.get(&id).map_or(0, |loss| loss.epoch.0),
             is_current: table.level >= Level::ELEVEN,
             records: table.keyspace(RECORDS).map(|(id, _)| id),
@@ -126,7 +126,7 @@ impl<'a> Ends<'a> {
         if target.keyspace.evicts {
             return Err(Error::Conflict(format!(
                 "the target's keyspace {0:?} evicts keys, so it cannot be a complete copy; first run 'gtstore keyspace \
-                 set {0} --max-bytes 0' there",
+                 set {0} --max-bytes 0 --when-full refuse' there",
                 settings.copy
             )));
         }

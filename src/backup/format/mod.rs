@@ -63,7 +63,8 @@ pub struct Head {
     pub prepared: Vec<TransactionId>,
     /// The encoded users and tokens.
     pub logins: Option<Bytes>,
-    /// The limits of the keyspaces that do not have the defaults, if there are any.
+    /// The limits of the keyspaces that do not have the defaults, if there are any. Release 0.3.0 refuses a header
+    /// with a policy of level 12.
     pub limits: Option<Vec<(KeyspaceId, KeyspaceLimits)>>,
     /// The keyspaces that had the placement `together` (all keys on one set of owners). It may be `None` if there were
     /// none. If this is `Some`, so is `limits`.

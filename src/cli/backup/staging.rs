@@ -107,7 +107,7 @@ impl Staging {
                 "note: the keyspace {name:?} gets this cluster's number of copies, {gets}; it had {had}"
             ));
         }
-        let (name, limits) = (name.clone(), head.limits_of(saved.id));
+        let (name, limits) = (name.clone(), limits_at(table.level, name, head.limits_of(saved.id)));
         let differs = |(id, there): (KeyspaceId, &Keyspace)| {
             there.settings != settings || table.limits_of(id) != limits
         };
@@ -295,4 +295,17 @@ fn has_any_key(store: &Store, keyspace: &str) -> Result<bool, Failure> {
     let mut store =
         interrupt::open_store(StoreOptions { keyspace: keyspace.to_owned(), ..store.options().clone() })?;
     Ok(store.keys("")?.next().transpose()?.is_some())
+}
+
+/// The limits that a cluster at `level` can give a keyspace that had the limits `saved`. Says so if they differ.
+fn limits_at(level: Level, name: &str, saved: KeyspaceLimits) -> KeyspaceLimits {
+    let limits = if level < Level::TWELVE { saved.before_level_twelve() } else { saved };
+    if limits != saved {
+        say(format_args!(
+            "note: the keyspace {name:?} refuses writes when it is full, because its way of evicting needs level 12. \
+             Once this cluster's upgrade is finished, run 'gtstore keyspace set {name} --when-full {}'",
+            saved.when_full
+        ));
+    }
+    limits
 }

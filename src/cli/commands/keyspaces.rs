@@ -168,7 +168,7 @@ fn settings(given: &Arguments<'_>) -> Result<SettingsChoice, Failure> {
 fn limits(given: &Arguments<'_>) -> Result<LimitsChoice, Failure> {
     Ok(LimitsChoice {
         bytes_max: given.size("max-bytes")?,
-        when_full: given.value("when-full", "refuse or evict")?,
+        when_full: given.value("when-full", "refuse, evict or evict-expiring")?,
         value_bytes_max: given.size("max-value-bytes")?,
     })
 }
@@ -208,8 +208,14 @@ and other keyspaces 'drop'. 'return' needs a strong keyspace, and a cluster at l
 
 LIMITS:
   --max-bytes SIZE          bound on one copy of its keys and values, such as 2GiB; 0 for none
-  --when-full refuse|evict  refuse writes that add data (default), or delete keys not used lately
+  --when-full POLICY        what happens at the bound, or when memory or disk space runs short:
+      refuse                refuse writes that add data (default)
+      evict                 delete keys not used lately, as Redis' allkeys-lru does
+      evict-expiring        delete only such keys that have a TTL, as volatile-lru does
   --max-value-bytes SIZE    longest string or MULTI of Redis clients: 1MiB to 16MiB (8MiB)
+
+A keyspace needs no bound to evict. '--max-bytes 0' also ends eviction, unless --when-full is
+given with it. Evicting without a bound and 'evict-expiring' need a cluster at level 12.
 
 'set' changes the limits, the durability, and an eventual keyspace's R and W, while it serves. A
 strong keyspace's change to sync needs all nodes, and covers its earlier writes too. With --n it

@@ -206,7 +206,7 @@ impl KeyspaceCall {
     /// Also sets these limits. A creation fails if the keyspace already exists with different limits.
     pub fn limited(mut self, choice: LimitsChoice) -> Result<Self, Error> {
         let [present, wanted] = [self.details.limits, choice.over(self.details.limits)];
-        wanted.check(self.keyspace.id).map_err(|text| refusal(KeyspaceError::Invalid(text)))?;
+        wanted.permit(self.keyspace.id, self.level).map_err(refusal)?;
         if self.purpose == Purpose::Repeat && wanted != present {
             let name = &self.keyspace.name;
             let text =

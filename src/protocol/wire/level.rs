@@ -12,9 +12,9 @@
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Ascending, Field, List, Max};
 use super::layout::structs;
-use super::resize;
 use super::revisions::summed;
 use super::table::checked;
+use super::{keyspace_limits, resize};
 use crate::limits::{
     ADDR_BYTES_MAX, KEYSPACES_MAX, LOST_HOLDERS_MAX, MANAGER_BODY_BYTES_MAX, MANAGERS_MAX, MEMBERS_MAX,
     SECTORS_MAX,
@@ -52,8 +52,8 @@ pub(super) const SERVERS: Wrapper =
 /// the leaders. Clients get it too.
 pub(super) const STATES: Wrapper =
     Wrapper { format: 260, is_needed: has_states, write: write_states, read: read_states, ..SHARED };
-/// The outer layer of the table with all fields that level 12 adds: the keyspaces that return lost pops, and the chosen
-/// leaders. Clients get it too.
+/// The outer layer of the table with all fields that level 12 adds: the keyspaces that return lost pops, the chosen
+/// leaders, and the newer policies of eviction. Clients get it too.
 pub(super) const TWELVE: Wrapper =
     Wrapper { format: 261, is_needed: has_twelve, write: write_twelve, read: read_twelve, ..SHARED };
 
@@ -137,12 +137,13 @@ fn are_homes_valid(Table { homes, sectors, keyspaces, resize, .. }: &Table) -> b
 }
 
 fn has_twelve(table: &Table) -> bool {
-    !(table.returning.is_empty() && table.chosen_leaders.is_empty())
+    !(table.returning.is_empty() && table.chosen_leaders.is_empty()) || keyspace_limits::has_newer(table)
 }
 
 fn write_twelve(table: &Table, out: &mut Writer) {
     Field::<List<KEYSPACES_MAX>>::write(&Vec::from_iter(table.returning.iter().copied()), out);
     Field::<Ascending<KEYSPACES_MAX>>::write(&table.chosen_leaders, out);
+    keyspace_limits::write_newer(table, out);
 }
 
 fn read_twelve(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError> {
@@ -153,6 +154,7 @@ fn read_twelve(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError
     }
     table.returning = returning.into_iter().collect();
     table.chosen_leaders = Field::<Ascending<KEYSPACES_MAX>>::read(reader, "chosen leaders")?;
+    keyspace_limits::read_newer(table, reader)?;
     let is_valid = table.level >= Level::TWELVE && has_twelve(table);
     if is_valid { Ok(()) } else { Err(DecodeError::Invalid("fields of level 12")) }
 }

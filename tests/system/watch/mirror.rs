@@ -224,7 +224,7 @@ fn a_keyspace_that_evicts_is_refused_as_a_copy() {
     assert!(start(&target, &create).wait().success());
     let mut refused = mirror(&source, &target, &["-k", "data", "--replace"]);
     assert_eq!(refused.wait().code(), Some(6));
-    refused.logged.after("'gtstore keyspace set data --max-bytes 0'");
+    refused.logged.after("'gtstore keyspace set data --max-bytes 0 --when-full refuse'");
     assert!(start(&target, &["keyspace", "set", "data", "--max-bytes", "0"]).wait().success());
     mirror(&source, &target, &["-k", "data"]).logged.after("caught up");
 }

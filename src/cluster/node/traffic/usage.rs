@@ -6,7 +6,7 @@
 use crate::limits::{BOUND_SLACK_PERCENT, BOUND_STEP_PERCENT};
 use gtstore_engine::Engine;
 use gtstore_protocol::limits::READS_TOLD_MAX;
-use gtstore_protocol::ring::{KeyspaceLimits, WhenFull, tag_of};
+use gtstore_protocol::ring::{KeyspaceLimits, tag_of};
 use gtstore_protocol::types::{KeyspaceId, NodeId, SectorId, Shard};
 use gtstore_protocol::wire::peer::Share;
 use std::collections::BTreeMap;
@@ -67,14 +67,13 @@ impl Usage {
 
     /// Whether a keyspace evicts keys when it is full.
     pub fn evicts(&self, keyspace: KeyspaceId) -> bool {
-        self.gauges.get(&keyspace).is_some_and(|gauge| gauge.limits.when_full == WhenFull::Evict)
+        self.gauges.get(&keyspace).is_some_and(|gauge| gauge.limits.evicts())
     }
 
     /// Notes that a client has read a key. If the keyspace evicts, the key's leader must learn of the read.
     #[inline]
     pub fn note_read(&mut self, (keyspace, sector): Shard, key: &[u8], me: NodeId, engine: &mut Engine) {
-        let Some(gauge) = self.gauges.get_mut(&keyspace).filter(|it| it.limits.when_full == WhenFull::Evict)
-        else {
+        let Some(gauge) = self.gauges.get_mut(&keyspace).filter(|it| it.limits.evicts()) else {
             return;
         };
         match gauge.leaders.get(usize::from(sector.0)).copied().flatten() {
@@ -133,13 +132,14 @@ impl Gauge {
     pub fn level(&self, coming_bytes: u64) -> Level {
         let bound = self.limits.bytes_max;
         let high = bound.saturating_add(bound / 100 * BOUND_SLACK_PERCENT);
-        match self.limits.when_full {
-            WhenFull::Refuse if self.used >= bound => Level::Full,
-            WhenFull::Evict if self.used > high && self.is_stuck => Level::Full,
-            WhenFull::Refuse | WhenFull::Evict if self.used.saturating_add(coming_bytes) > high => {
-                Level::Behind
-            }
-            WhenFull::Refuse | WhenFull::Evict => Level::Room,
+        let is_full =
+            if self.limits.evicts() { self.used > high && self.is_stuck } else { self.used >= bound };
+        if is_full {
+            Level::Full
+        } else if self.used.saturating_add(coming_bytes) > high {
+            Level::Behind
+        } else {
+            Level::Room
         }
     }
 

@@ -1,10 +1,11 @@
-//! The limits of a keyspace: a cap on its size, and the longest value that Redis clients may write
-//! (`docs/design/keyspaces.md`, "Bounds").
+//! The limits of a keyspace: a cap on its size, what it does when full, and the longest value that Redis clients may
+//! write (`docs/design/keyspaces.md`, "Bounds").
 //!
 //! They are in the table, because all nodes must agree on them. Most keyspaces have the defaults, and no entry.
 
+use super::KeyspaceError;
 use crate::limits::{LARGE_VALUE_BYTES_DEFAULT, LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
-use crate::ring::{Profile, Table};
+use crate::ring::{Level, Profile, Table};
 use crate::size::human_bytes;
 use crate::types::KeyspaceId;
 use std::fmt;
@@ -14,20 +15,25 @@ use std::fmt;
 pub struct KeyspaceLimits {
     /// The cap on the total bytes of keys and values in one copy of the keyspace; 0 means no cap.
     pub bytes_max: u64,
-    /// What the keyspace does when it reaches `bytes_max`.
+    /// What the keyspace does when it reaches `bytes_max`, or its nodes run short of memory or disk space.
     pub when_full: WhenFull,
     /// The largest string, command or MULTI block that Redis clients may send, in bytes. Only a strong keyspace may
     /// change it from the default.
     pub value_bytes_max: u64,
 }
 
-/// What a keyspace does when it reaches its size cap.
+/// What a keyspace does when it has no room.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WhenFull {
     /// Refuse writes that add data.
     Refuse,
     /// Evict keys that have not been used recently.
     Evict,
+    /// Evict keys that have a TTL and have not been used recently. Keys without a TTL stay.
+    EvictExpiring,
+    /// What releases up to 0.3.0 store for `evict` without a bound, which evicts nothing there. An upgrade must not
+    /// make such a keyspace lose keys, so it acts and is shown as [`Self::Refuse`].
+    Lapsed,
 }
 
 /// The limits given on a command line or in an HTTP query. A limit that was not given is `None`.
@@ -44,11 +50,51 @@ impl KeyspaceLimits {
     pub const DEFAULT: Self =
         Self { bytes_max: 0, when_full: WhenFull::Refuse, value_bytes_max: LARGE_VALUE_BYTES_DEFAULT as u64 };
 
+    /// Whether the keyspace evicts keys when it has no room. It need not have a bound.
+    #[inline]
+    #[must_use]
+    pub fn evicts(self) -> bool {
+        matches!(self.when_full, WhenFull::Evict | WhenFull::EvictExpiring)
+    }
+
+    /// Whether eviction must leave the keys that have no TTL.
+    #[inline]
+    #[must_use]
+    pub fn spares_keys_without_ttl(self) -> bool {
+        self.when_full == WhenFull::EvictExpiring
+    }
+
+    /// The nearest limits that a cluster or a client below level 12 knows. They refuse writes instead of following a
+    /// newer policy, because `evict` would delete keys that the policy keeps.
+    #[must_use]
+    pub fn before_level_twelve(self) -> Self {
+        if self.newer_policy().is_some() { Self { when_full: WhenFull::Refuse, ..self } } else { self }
+    }
+
+    /// The policy in words, if it needs level 12.
+    pub(crate) fn newer_policy(self) -> Option<&'static str> {
+        match self.when_full {
+            WhenFull::Evict if self.bytes_max == 0 => Some("evicting without a bound"),
+            WhenFull::EvictExpiring => Some("evicting only keys with a TTL"),
+            WhenFull::Refuse | WhenFull::Evict | WhenFull::Lapsed => None,
+        }
+    }
+
+    /// Checks that the keyspace `id` may get these limits in a cluster at `level`.
+    ///
+    /// # Errors
+    /// A limit is out of range, or the policy needs a higher level.
+    pub fn permit(self, id: KeyspaceId, level: Level) -> Result<(), KeyspaceError> {
+        self.check(id).map_err(KeyspaceError::Invalid)?;
+        let Some(policy) = self.newer_policy() else { return Ok(()) };
+        level.permit(Level::TWELVE, policy).map_err(KeyspaceError::NotNow)
+    }
+
     /// Checks that these limits are valid for the keyspace `id`.
     ///
     /// # Errors
     /// A message that says which limit is out of range.
-    pub fn check(self, id: KeyspaceId) -> Result<(), String> {
+    pub(crate) fn check(self, id: KeyspaceId) -> Result<(), String> {
         let (least, most) = (VALUE_BYTES_MAX as u64, LARGE_VALUE_BYTES_MAX as u64);
         if !(least..=most).contains(&self.value_bytes_max) {
             return Err(format!("the limit on values is {} to {}", human_bytes(least), human_bytes(most)));
@@ -78,12 +124,15 @@ impl KeyspaceLimits {
 }
 
 impl LimitsChoice {
-    /// The limits to request: the chosen ones, with the rest taken from `base`.
+    /// The limits to request: the chosen ones, with the rest taken from `base`. Removing the bound also ends eviction,
+    /// unless a policy is chosen with it. Scripts rely on `--max-bytes 0` to keep all keys.
     #[must_use]
     pub fn over(self, base: KeyspaceLimits) -> KeyspaceLimits {
+        let bytes_max = self.bytes_max.unwrap_or(base.bytes_max);
+        let keeps_policy = self.bytes_max != Some(0) && (base.evicts() || self.bytes_max.is_none());
         KeyspaceLimits {
-            bytes_max: self.bytes_max.unwrap_or(base.bytes_max),
-            when_full: self.when_full.unwrap_or(base.when_full),
+            bytes_max,
+            when_full: self.when_full.unwrap_or(if keeps_policy { base.when_full } else { WhenFull::Refuse }),
             value_bytes_max: self.value_bytes_max.unwrap_or(base.value_bytes_max),
         }
     }
@@ -121,8 +170,9 @@ impl fmt::Display for KeyspaceLimits {
 impl fmt::Display for WhenFull {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            WhenFull::Refuse => "refuse",
+            WhenFull::Refuse | WhenFull::Lapsed => "refuse",
             WhenFull::Evict => "evict",
+            WhenFull::EvictExpiring => "evict-expiring",
         })
     }
 }
@@ -133,7 +183,51 @@ impl std::str::FromStr for WhenFull {
         match text {
             "refuse" => Ok(WhenFull::Refuse),
             "evict" => Ok(WhenFull::Evict),
-            other => Err(format!("a full keyspace can refuse or evict, not {other:?}")),
+            "evict-expiring" => Ok(WhenFull::EvictExpiring),
+            other => Err(format!("a full keyspace can refuse, evict or evict-expiring, not {other:?}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ring::Edit;
+    use crate::types::ClusterId;
+
+    fn limits(bytes_max: u64, when_full: WhenFull) -> KeyspaceLimits {
+        KeyspaceLimits { bytes_max, when_full, ..KeyspaceLimits::DEFAULT }
+    }
+
+    #[test]
+    fn a_keyspace_evicts_without_a_bound_only_if_that_is_asked_for() {
+        use WhenFull::{Evict, EvictExpiring, Lapsed, Refuse};
+        for (base, bytes_max, when_full, expected) in [
+            (limits(9, Evict), Some(0), None, limits(0, Refuse)),
+            (limits(9, EvictExpiring), Some(0), None, limits(0, Refuse)),
+            (limits(9, Evict), Some(0), Some(Evict), limits(0, Evict)),
+            (limits(0, Refuse), None, Some(Evict), limits(0, Evict)),
+            (limits(0, EvictExpiring), Some(9), None, limits(9, EvictExpiring)),
+            (limits(0, Evict), None, None, limits(0, Evict)),
+            (limits(0, Lapsed), None, None, limits(0, Lapsed)),
+            (limits(0, Lapsed), Some(9), None, limits(9, Refuse)),
+        ] {
+            assert_eq!(LimitsChoice { bytes_max, when_full, value_bytes_max: None }.over(base), expected);
+        }
+    }
+
+    #[test]
+    fn the_newer_policies_wait_for_level_12() {
+        let set = |level, limits| {
+            let mut table = Table { level, ..Table::new(ClusterId(1), 1, 4) };
+            table.edit_keyspace(KeyspaceId(0), &Edit::Limit(limits))
+        };
+        for newer in [limits(0, WhenFull::Evict), limits(9, WhenFull::EvictExpiring)] {
+            assert!(matches!(set(Level::ELEVEN, newer), Err(KeyspaceError::NotNow(_))));
+            assert_eq!(set(Level::TWELVE, newer), Ok(()));
+        }
+        for older in [limits(9, WhenFull::Evict), limits(0, WhenFull::Lapsed)] {
+            assert_eq!(set(Level::ELEVEN, older), Ok(()));
         }
     }
 }

@@ -241,7 +241,7 @@ impl Table {
                 Some(Keyspace { settings, ..before })
             }
             Edit::Limit(limits) => {
-                limits.check(id).map_err(KeyspaceError::Invalid)?;
+                limits.permit(id, self.level)?;
                 if *limits != self.limits_of(id) {
                     self.note_revision(id, &before);
                     self.set_limits(id, *limits);

@@ -19,7 +19,6 @@ use crate::traffic::{Gauge, Level};
 use gtstore_engine::{HashedKey, Loaded, Outline};
 use gtstore_protocol::limits::{READS_TOLD_MAX, REQUEST_TTL_MS};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::WhenFull;
 use gtstore_protocol::types::{ClientId, Epoch, Instant, Key, KeyspaceId, OpId, SectorId, Shard, Stamp};
 use gtstore_protocol::version::{Content, Context};
 use gtstore_protocol::wire::client::{DataRequest, Rejection, Terms, Write};
@@ -86,7 +85,7 @@ impl Requests {
     /// Begins the next evictions once the last ones have ended. Returns when it is to be called again.
     fn evict(&mut self, keyspace: KeyspaceId, keeper: &mut Keeper, env: &mut Env) -> Option<Instant> {
         let (now, gauge) = (env.now(), env.traffic.usage.gauges.get_mut(&keyspace)?);
-        let (evicts, bound) = (gauge.limits.when_full == WhenFull::Evict, gauge.limits.bytes_max);
+        let (evicts, bound) = (gauge.limits.evicts(), gauge.limits.bytes_max);
         let excess_bytes = if evicts { gauge.excess_bytes() } else { 0 };
         gauge.is_stuck &= excess_bytes > 0;
         if self.strong.is_removing(keyspace) {

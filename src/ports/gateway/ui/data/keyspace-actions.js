@@ -21,7 +21,13 @@ const DURABILITIES = {
   os: "os: may be lost in a power failure",
   memory: "memory: lost at a restart",
 };
-const WHEN_FULL = { refuse: "refuse writes", evict: "evict unused keys" };
+const WHEN_FULL = { refuse: "refuse writes", evict: "evict unused keys", "evict-expiring": "evict keys with a TTL" };
+/** @type {Settings} */
+const BEYOND = {
+  refuse: "writes that add data are refused",
+  evict: "keys not used lately are deleted",
+  "evict-expiring": "keys with a TTL that were not used lately are deleted",
+};
 const LOST_POPS = { return: "return: may come twice", drop: "drop: may be lost" };
 /** The default for a new keyspace depends on its name, so the form leaves it to the server. */
 const NEW_LOST_POPS = { "": "return in redis-N, else drop", ...LOST_POPS };
@@ -109,10 +115,11 @@ function contentOf(name) {
 /** What a user may not expect of these settings.
  * @param {Settings} settings */
 function warnings({ n, r, w, max_bytes: bound, when_full: whenFull }) {
-  const beyond = whenFull === "evict" ? "keys not used lately are deleted" : "writes that add data are refused";
+  const isBounded = parseFloat(bound) > 0;
+  const when = isBounded ? `Beyond ${bound}` : "When memory or disk space runs short";
   return [
     r && Number(r) + Number(w) <= Number(n) && notice("warn", "R + W is not above N: a read may miss the last write."),
-    parseFloat(bound) > 0 && notice("warn", `Beyond ${bound}, ${beyond}.`),
+    (isBounded || whenFull !== "refuse") && notice("warn", `${when}, ${BEYOND[whenFull]}.`),
   ];
 }
 
@@ -122,7 +129,7 @@ export function createKeyspace() {
     const [name, isStrong, settings] = [input.value, kind.value === "strong", read()];
     if (known.keyspaces?.some((it) => it.name === name)) throw new Error(`There is a keyspace ${name} already.`);
     Object.assign(settings, isStrong ? { strong: "true" } : { conflict: kind.value });
-    if (!settings.max_bytes) delete settings.when_full;
+    if (!settings.max_bytes && settings.when_full === "refuse") delete settings.when_full;
     const copies = counted(Number(settings.n), "copy", "copies");
     const isAgreed = await confirmAction({
       title: `Create keyspace ${name}?`,
@@ -147,6 +154,8 @@ export function changeKeyspace(old) {
     const settings = Object.fromEntries(changed.map((it) => [it, after[it] || "0"]));
     // Beside a new N, a quorum that is left out becomes a majority.
     if (settings.n) Object.assign(settings, { r: after.r, w: after.w });
+    // Without a policy, the removal of the bound would end eviction.
+    if (parseFloat(settings.max_bytes) === 0 && after.when_full !== "refuse") settings.when_full = after.when_full;
     const steps = changed.map((it) => [LABELS[it], `${before[it] || "none"} → ${after[it] || "none"}`]);
     const how = Number(after.n) > old.n ? "made" : "dropped";
     const isAgreed = await confirmAction({

@@ -67,9 +67,10 @@ function share(keyspace, total) {
 
 /** @param {Sized} keyspace */
 function bound({ bytes: size, max_bytes: most, when_full: whenFull }) {
-  if (!most) return el("small", null, "none");
+  const policy = whenFull === "evict-expiring" ? "evicts keys with a TTL" : `${whenFull}s`;
+  if (!most) return el("small", null, whenFull === "refuse" ? "none" : `none, ${policy}`);
   const isTight = whenFull === "refuse" && (size ?? 0) >= most * NEARLY_FULL;
-  return meter(size ?? 0, most, `${bytes(most)}, ${whenFull}s`, isTight ? "bad" : "info");
+  return meter(size ?? 0, most, `${bytes(most)}, ${policy}`, isTight ? "bad" : "info");
 }
 
 /** @param {string} name */

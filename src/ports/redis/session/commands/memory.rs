@@ -20,8 +20,9 @@ impl Memory {
         let usage = table.and_then(|table| cx.host.usage(table.keyspace(name)?.0));
         let (used, evicted) = usage.unwrap_or_else(|| (cx.host.resident_bytes(), 0));
         let policy = match limits.when_full {
-            WhenFull::Refuse => "noeviction",
+            WhenFull::Refuse | WhenFull::Lapsed => "noeviction",
             WhenFull::Evict => "allkeys-lru",
+            WhenFull::EvictExpiring => "volatile-lru",
         };
         Self { max: limits.bytes_max, policy, used, evicted }
     }
