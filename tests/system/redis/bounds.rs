@@ -78,6 +78,27 @@ fn the_pages_of_a_collection_count_and_go_with_their_key() {
     assert!((14..=20).contains(&whole) && lengths.iter().all(|it| it == "0" || it == "100"), "{lengths:?}");
 }
 
+#[test]
+fn config_set_names_the_command_that_sets_a_policy_and_info_then_names_it_as_redis_does() {
+    let mut cluster = Cluster::new(1, 1);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    for (setting, max, policy) in [
+        ("maxmemory-policy VOLATILE-TTL", 0, "volatile-lru"),
+        ("maxmemory 2mb", 2 << 20, "volatile-lru"),
+        ("maxmemory-policy allkeys-lfu", 2 << 20, "allkeys-lru"),
+        ("maxmemory 0", 0, "allkeys-lru"),
+        ("maxmemory-policy noeviction", 0, "noeviction"),
+    ] {
+        let refusal = client.ask(&format!("CONFIG SET {setting}"));
+        keyspace(&cluster, refusal.split('`').nth(1).unwrap().strip_prefix("gtstore keyspace ").unwrap());
+        let expected = format!(r#"["maxmemory", "{max}", "maxmemory-policy", "{policy}"]"#);
+        wait_until(setting, || (client.ask("CONFIG GET maxmemory*") == expected).then_some(()));
+        let info = client.run("INFO memory").text();
+        assert!(info.contains(&format!("maxmemory:{max}\r\nmaxmemory_policy:{policy}\r\n")), "{info}");
+    }
+    assert!(client.ask("CONFIG SET maxmemory 99999999999gb").ends_with("must be a memory value"));
+}
+
 #[test(story)]
 fn a_full_keyspace_refuses_what_grows_and_takes_the_rest() {
     let mut cluster = Cluster::new(3, 3);

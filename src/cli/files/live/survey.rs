@@ -4,6 +4,7 @@ use super::source::Info;
 use super::values::{Room, flaw_of_key, flaw_of_part};
 use crate::files::FAILURES_TOLD;
 use crate::output::joined;
+use gtstore_protocol::ring::WhenFull;
 use gtstore_protocol::text::{counted, quoted};
 use gtstore_values::call::why_left_out;
 use gtstore_values::rdb::snapshot::{Item, Snapshot};
@@ -106,15 +107,7 @@ impl Survey {
                 "the source's libraries of functions ({count}) are left out; only EVAL runs here"
             ));
         }
-        if let (Some(bytes), Some(policy)) = (info.field("maxmemory"), info.field("maxmemory_policy"))
-            && bytes != "0"
-            && policy != "noeviction"
-        {
-            warnings.push(format!(
-                "the source evicts keys ({policy}); after the move, bound each database: gtstore keyspace set redis-N \
-                 --max-bytes {bytes} --when-full evict"
-            ));
-        }
+        warnings.extend(eviction(info));
         if info.field("role") == Some("slave") {
             warnings.push("the source is a replica, and may lack its master's latest writes".to_owned());
         }
@@ -138,6 +131,28 @@ pub(super) fn product(info: &Info) -> String {
         Some(version) => format!("Valkey {version}"),
         None => format!("Redis {}", info.field("redis_version").unwrap_or("of an unknown version")),
     }
+}
+
+/// A sentence on how to evict here as the source does, if it does. It proposes no bound: `maxmemory` counts other bytes
+/// and covers all databases, so a bound of that size could evict keys for which the source has room. The import does
+/// not set the policy itself, because its copy must be complete.
+fn eviction(info: &Info) -> Option<String> {
+    let policy = info.field("maxmemory_policy").filter(|_| info.field("maxmemory") != Some("0"))?;
+    let Some(when_full) = WhenFull::of_redis(policy) else {
+        return Some(format!(
+            "the source evicts keys ({policy}) in a way that GTStore lacks; nothing is evicted here"
+        ));
+    };
+    let keys = match when_full {
+        WhenFull::Refuse | WhenFull::Lapsed => return None,
+        WhenFull::Evict => "any keys",
+        WhenFull::EvictExpiring => "keys with a TTL",
+    };
+    let order = if policy == when_full.redis_name() { "" } else { ", though by LRU" };
+    Some(format!(
+        "the source evicts {keys} ({policy}); to do so here when the nodes run short of room{order}, run this for each \
+         database after the move: gtstore keyspace set redis-N --when-full {when_full}"
+    ))
 }
 
 /// A sentence for each command in the source's statistics that GTStore lacks.
@@ -172,6 +187,21 @@ pub(super) fn inner<'a>(list: &'a str, name: &str) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_policy_of_redis_becomes_one_that_evicts_no_other_keys_and_needs_no_bound() {
+        let options = |policy: &str| {
+            let advice = eviction(&Info(format!("maxmemory:1000\r\nmaxmemory_policy:{policy}\r\n")))?;
+            Some(advice.split_once("keyspace set redis-N ")?.1.to_owned())
+        };
+        for policy in ["allkeys-lru", "allkeys-lfu", "allkeys-random"] {
+            assert_eq!(options(policy).unwrap(), "--when-full evict");
+        }
+        for policy in ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"] {
+            assert_eq!(options(policy).unwrap(), "--when-full evict-expiring");
+        }
+        assert_eq!(["noeviction", "unheard-of"].map(options), [None, None]);
+    }
 
     #[test]
     fn only_what_an_application_would_miss_is_reported() {

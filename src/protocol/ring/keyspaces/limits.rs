@@ -123,6 +123,30 @@ impl KeyspaceLimits {
     }
 }
 
+impl WhenFull {
+    /// The policy that evicts no key that this `maxmemory-policy` of Redis keeps; `None` for an unknown one. The part
+    /// after the dash only says which key goes first, and here that is always one that was not used recently.
+    #[must_use]
+    pub fn of_redis(policy: &str) -> Option<Self> {
+        match policy.split_once('-') {
+            None if policy == "noeviction" => Some(Self::Refuse),
+            Some(("allkeys", _)) => Some(Self::Evict),
+            Some(("volatile", _)) => Some(Self::EvictExpiring),
+            None | Some(_) => None,
+        }
+    }
+
+    /// The `maxmemory-policy` of Redis that does the same.
+    #[must_use]
+    pub fn redis_name(self) -> &'static str {
+        match self {
+            Self::Refuse | Self::Lapsed => "noeviction",
+            Self::Evict => "allkeys-lru",
+            Self::EvictExpiring => "volatile-lru",
+        }
+    }
+}
+
 impl LimitsChoice {
     /// The limits to request: the chosen ones, with the rest taken from `base`. Removing the bound also ends eviction,
     /// unless a policy is chosen with it. Scripts rely on `--max-bytes 0` to keep all keys.

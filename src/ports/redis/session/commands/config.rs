@@ -1,6 +1,6 @@
 //! CONFIG and SLOWLOG. Only the settings of the slow log and of notifications can be changed. Tools read the others.
 
-use super::memory::Memory;
+use super::memory::{Memory, why_not_set};
 use super::words::{is, quote};
 use crate::limits::{REDIS_REQUEST_BYTES_MAX, REDIS_SLOWLOG_ENTRIES_MAX};
 use crate::redis::run::DATABASES;
@@ -60,7 +60,7 @@ fn settings(cx: &Context<'_>) -> Vec<(&'static str, String)> {
 
 /// CONFIG SET. It sets all the settings or none. A fixed setting may be set to the value that it has.
 fn set(cx: &mut Context<'_>, args: &[Bytes]) -> Result<(), Reply> {
-    let (settings, slow) = (settings(cx), &mut cx.shared.activity.slow);
+    let (settings, slow) = (settings(cx), &cx.shared.activity.slow);
     let mut classes = None;
     let (mut slower_than_us, mut entries_max) = (slow.slower_than_us, slow.entries_max);
     let (pairs, []) = args.as_chunks() else { return Err(Reply::SYNTAX) };
@@ -84,13 +84,12 @@ fn set(cx: &mut Context<'_>, args: &[Bytes]) -> Result<(), Reply> {
                 entries_max = count.min(REDIS_SLOWLOG_ENTRIES_MAX);
             }
             _ if is(value, now) => {}
-            "maxmemory" | "maxmemory-policy" => {
-                return Err(failed("use `gtstore keyspace set NAME --max-bytes SIZE --when-full evict`"));
-            }
+            "maxmemory" | "maxmemory-policy" => return Err(failed(&why_not_set(cx, name, value))),
             "appendfsync" => return Err(failed("use `gtstore keyspace set NAME --durability sync` or `os`")),
             _ => return Err(failed("can't set immutable config")),
         }
     }
+    let slow = &mut cx.shared.activity.slow;
     (slow.slower_than_us, slow.entries_max) = (slower_than_us, entries_max);
     slow.entries.truncate(entries_max);
     classes.into_iter().for_each(|classes| cx.shared.hub.configure(cx.session, classes));
