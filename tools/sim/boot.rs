@@ -2,17 +2,20 @@
 
 use super::process::{LinkKey, ProcId, Process, Running};
 use super::swarm::Setup;
-use super::world::{MANAGER, PortOptions, World};
+use super::world::{MANAGER, PortOptions, Sizes, World};
 use gtstore_engine::testing::{Rng, SimDisk};
 use gtstore_engine::{FileName, LogWriter};
 use gtstore_node::{self as node, Node};
 use gtstore_protocol::client::{self, Client, Routing};
 use gtstore_protocol::limits::COMPARE_EVERY_MS;
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::ring::MemberState;
 use gtstore_protocol::types::ClientId;
 
 /// Time limit for a cluster to form.
 const FORM_US: u64 = 60_000_000;
+/// The segments of garbage that a node with a sized disk may keep while it has room, as in the real server.
+const GARBAGE_SEGMENTS: u64 = 4;
 
 /// In one restart of three, first simulates up to three starts that are killed after a random number of disk
 /// operations. Returns whether the node would have known that it may have lost unsynced writes, had the first of these
@@ -40,6 +43,7 @@ fn open_node(
     process: &mut Process,
     setup: Setup,
     ports: PortOptions,
+    sizes: Option<Sizes>,
     fresh: u128,
 ) -> Result<Running, String> {
     let Setup { tuning, planted, .. } = setup;
@@ -60,16 +64,16 @@ fn open_node(
         step_bytes: gtstore_protocol::limits::STEP_BYTES_MAX,
         runs_scripts: true,
         script_clock: None,
-        segment_bytes: tuning.segment_bytes,
+        segment_bytes: sizes.map_or(tuning.segment_bytes, |it| it.segment_bytes),
         scrub_bytes_per_second: tuning.scrub_bytes_per_second,
         hint_bytes_max: tuning.hint_bytes_max,
         compare_every_ms: COMPARE_EVERY_MS,
         reap_after_ms: tuning.reap_after_ms,
         drop_every_ms: tuning.drop_every_ms,
         allow_fault_injection: false,
-        garbage_bytes: 0,
-        disk_reserve_bytes: 0,
-        budget: Default::default(),
+        garbage_bytes: sizes.map_or(0, |it| GARBAGE_SEGMENTS * it.segment_bytes),
+        disk_reserve_bytes: sizes.map_or(0, |it| it.reserve_bytes),
+        budget: sizes.map_or_else(Budget::default, |it| Budget { bytes: it.memory_bytes }),
         chance: fresh,
         boot_id: process.boot_id,
         planted,
@@ -100,7 +104,16 @@ impl World {
         if self.procs[proc.0].is_manager() {
             return self.open_manager(proc, fresh);
         }
-        open_node(&mut self.procs[proc.0], self.setup, self.port_options, fresh)
+        let (process, sizes) = (&mut self.procs[proc.0], self.sizes.get(&proc).copied());
+        let Some(Sizes { disk_bytes, .. }) = sizes else {
+            return open_node(process, self.setup, self.port_options, None, fresh);
+        };
+        // A server sets space aside for the few writes of its next start.
+        process.disk.set_capacity(None);
+        process.disk.make_room(0);
+        let opened = open_node(process, self.setup, self.port_options, sizes, fresh);
+        process.disk.set_capacity(Some(disk_bytes));
+        opened
     }
 
     /// Starts the manager or a node, for the first time or again.

@@ -1,6 +1,6 @@
 //! One simulated process: its machine, its disk and log thread, its links and its clocks.
 
-use crate::world::Ports;
+use crate::world::{Meters, Ports};
 use bytes::Bytes;
 use gtstore_access::AccessList;
 use gtstore_engine::testing::{Rng, SimDisk};
@@ -123,6 +123,7 @@ pub(super) struct Process {
     /// No sync returns before this time.
     pub(super) disk_stalled_until: u64,
     pub(super) writer: LogWriter,
+    pub(super) meters: Meters,
     pub(super) links: BTreeMap<LinkKey, Link>,
     pub(super) sent: Traffic,
     /// The machine's boot id, which changes with every power loss.
@@ -199,6 +200,7 @@ impl Process {
         self.sync_fails = false;
         self.disk.fail_no_more();
         self.writer = LogWriter::default();
+        self.meters = Meters::default();
         self.links.clear();
     }
 }

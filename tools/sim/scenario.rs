@@ -4,8 +4,9 @@
 use crate::overload::overload;
 use crate::{
     CrashSettings, LeftOut, PLACING_SEEDS, RESIZING_SEEDS, Settings, crash_sweep, flip_sweep, insist, run,
-    run_backups, run_caches, run_channels, run_erasure, run_flushes, run_large, run_managers, run_mirror,
-    run_prefixes, run_queues, run_redis, run_rights, run_trouble, run_users, run_waiters, run_watches,
+    run_backups, run_caches, run_channels, run_erasure, run_flushes, run_full, run_large, run_managers,
+    run_mirror, run_prefixes, run_queues, run_redis, run_rights, run_trouble, run_users, run_waiters,
+    run_watches,
 };
 use gtstore_protocol::mutant::Planted;
 
@@ -34,6 +35,9 @@ pub enum Scenario {
     Waiters,
     Queues,
     Caches,
+    /// Disks and memory that fill up, under native clients and under Redis clients.
+    Full,
+    FullRedis,
     Channels,
     Troubles,
     Large,
@@ -72,6 +76,9 @@ impl Scenario {
             Self::Waiters => run_waiters(seed, planted),
             Self::Queues => run_queues(seed, planted),
             Self::Caches => run_caches(seed, planted),
+            Self::Full | Self::FullRedis => {
+                run_full(seed, self == Self::FullRedis, planted, false).broken.map_or(Ok(()), Err)
+            }
             Self::Channels => run_channels(seed, planted),
             Self::Troubles => run_trouble(seed, planted),
             Self::Large => run_large(seed, planted),
@@ -133,6 +140,8 @@ impl Scenario {
             Self::Waiters => " --waiters",
             Self::Queues => " --queues",
             Self::Caches => " --caches",
+            Self::Full => " --full",
+            Self::FullRedis => " --full --redis",
             Self::Channels => " --channels",
             Self::Troubles => " --troubles",
             Self::Large => " --large",

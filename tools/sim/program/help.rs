@@ -34,7 +34,7 @@ const VARIANTS: [(&str, &str); 7] = [
 ];
 
 /// The flags that choose another scenario.
-const SCENARIOS: [(&str, &str); 18] = [
+const SCENARIOS: [(&str, &str); 19] = [
     (
         "redis",
         "Send Redis pipelines, MULTI, WATCH, scripts and stream commands under faults. Each write must apply at most \
@@ -58,6 +58,12 @@ const SCENARIOS: [(&str, &str); 18] = [
         "queues",
         "Let workers pop jobs, time out and connect again. Each acknowledged element must be delivered or still \
          queued, and without a failure none may come twice.",
+    ),
+    (
+        "full",
+        "Fill the disks and the memory of nodes whose sizes differ and change, and let one node at a time fail. \
+         Reads, deletes and pops must be served, nothing may be lost, and the emptied cluster must take writes. \
+         With --redis, the clients use the Redis port, and have queues.",
     ),
     (
         "caches",

@@ -104,8 +104,9 @@ fn main() -> ExitCode {
 }
 
 /// The options that each choose another kind of run.
-const MODES: [&str; 20] = [
+const MODES: [&str; 21] = [
     "crash",
+    "full",
     "redis",
     "flushes",
     "prefixes",
@@ -134,12 +135,15 @@ fn run(matches: &Matches) -> Result<bool, String> {
         Mutant::ALL.iter().for_each(|&mutant| println!("{}", name_of(mutant)));
         return Ok(true);
     }
-    if let [one, other, ..] = MODES.into_iter().filter(|&mode| has(mode)).collect::<Vec<_>>()[..] {
+    // Beside `--full`, `--redis` only chooses the clients.
+    let is_mode = |&mode: &&'static str| has(mode) && !(mode == "redis" && has("full"));
+    if let [one, other, ..] = MODES.into_iter().filter(is_mode).collect::<Vec<_>>()[..] {
         return Err(format!("--{one} and --{other} do not go together; run one after the other"));
     }
     Ok(match asked(matches)? {
         asked if has("mutants") => mutants::hunt(asked)?,
         asked if has("crash") => scenarios::crash(&asked),
+        asked if has("full") => scenarios::full(&asked, has("redis")),
         asked if has("redis") => scenarios::redis(&asked),
         asked if has("flushes") => scenarios::plain(&asked, "flushes", run_flushes),
         asked if has("prefixes") => scenarios::plain(&asked, "prefixes", run_prefixes),

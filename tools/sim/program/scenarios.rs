@@ -5,8 +5,8 @@ use super::sweep::over_seeds;
 use super::{Asked, journal};
 use gtstore_protocol::mutant::Planted;
 use gtstore_sim::{
-    CrashSettings, crash_sweep, managers_journal, redis_journal, run_managers, run_redis, run_trouble,
-    trouble_journal,
+    CrashSettings, crash_sweep, managers_journal, redis_journal, run_full, run_managers, run_redis,
+    run_trouble, trouble_journal,
 };
 
 /// The number of engine turns in each seed's workload under `--crash`. They make about 1,500 disk operations.
@@ -59,6 +59,30 @@ pub(crate) fn redis(asked: &Asked) -> bool {
         swept.sum(|report| report.outcomes.answered),
         swept.sum(|report| report.outcomes.failed),
         swept.sum(|report| report.outcomes.unknown),
+    );
+    swept.failed == 0
+}
+
+pub(crate) fn full(asked: &Asked, is_redis: bool) -> bool {
+    let run = |seed| run_full(seed, is_redis, asked.planted, asked.wants_journal());
+    let swept = over_seeds(asked, run, |report| report.broken.is_some());
+    for (&seed, report) in &swept.reports {
+        if asked.wants_journal() {
+            journal::tell(asked, seed, &report.journal);
+        }
+        if let Some(broken) = &report.broken {
+            let redis = if is_redis { " --redis" } else { "" };
+            println!("seed {seed} FAILED:\n  {broken}");
+            println!("replay: {}", asked.command(&format!("--full{redis} --seed {seed}")));
+        }
+    }
+    println!(
+        "{} seeds, {} failed; a node was full in {}: its disk in {}, its memory in {}",
+        swept.reports.len(),
+        swept.failed,
+        swept.sum(|report| usize::from(report.was_disk_full || report.was_memory_full)),
+        swept.sum(|report| usize::from(report.was_disk_full)),
+        swept.sum(|report| usize::from(report.was_memory_full)),
     );
     swept.failed == 0
 }

@@ -15,6 +15,7 @@
 //! | `large` | clusters in which most peers are distant, with seeds of their own |
 //! | `backup/` | backups and restores under faults, with seeds of their own |
 //! | `mirror/` | a mirror and its promotion under faults, with seeds of their own |
+//! | `full/` | disks and memory that fill up, with seeds of their own |
 //! | `queues` | workers that pop jobs, with seeds of their own |
 //! | `waiters` | blocked Redis clients, with seeds of their own |
 //! | `caches` | Redis clients that cache what they read, with seeds of their own |
@@ -26,6 +27,7 @@ mod bounds;
 mod caches;
 mod clocks;
 mod erasure;
+mod full;
 mod large;
 mod mirror;
 mod queues;
@@ -39,6 +41,7 @@ mod watcher;
 pub use backup::run_backups;
 pub use caches::run_caches;
 pub use erasure::run_erasure;
+pub use full::{FullReport, run_full};
 pub use large::{LARGE_COUNT, run_large};
 pub use mirror::run_mirror;
 pub use queues::run_queues;

@@ -56,15 +56,19 @@ pub(super) type Calls = Range<usize>;
 impl Stage {
     pub(super) fn new(seed: u64, nodes: usize, tuning: Tuning, planted: Planted) -> Result<Self, String> {
         let mut rng = Rng::new(seed);
-        let mut world = World::new(rng.any(), Climate::FAIR, Setup { tuning, planted, ..Setup::default() });
+        let world = World::new(rng.any(), Climate::FAIR, Setup { tuning, planted, ..Setup::default() });
+        let mut stage = Self::on(world, nodes, rng)?;
+        stage.create(KEYSPACE)?;
+        Ok(stage)
+    }
+
+    /// Forms a cluster in this world, without a strong keyspace.
+    pub(super) fn on(mut world: World, nodes: usize, mut rng: Rng) -> Result<Self, String> {
         world.form(nodes, &mut rng)?;
         let clients = world.add_clients("client", 0, &mut rng);
         let admin = world.add_client("admin", "manager", 0, &mut rng);
         let procs = world.nodes().map(|(proc, _)| proc).collect();
-        let mut stage =
-            Self { world, rng, nodes: procs, clients, admin, calls: Vec::new(), orders: Vec::new() };
-        stage.create(KEYSPACE)?;
-        Ok(stage)
+        Ok(Self { world, rng, nodes: procs, clients, admin, calls: Vec::new(), orders: Vec::new() })
     }
 
     /// Makes the second keyspace that [`with_locks`] needs.

@@ -42,8 +42,8 @@ impl World {
         let is_its = |dot: &Dot| dot.actor.node == reply.by.coordinator;
         let Some(dot) = context.own.into_iter().chain(named).find(is_its) else { return };
         // Sampled, because an audit costs as much as simulating the rest of the write. Staleness runs keep no data on
-        // disk.
-        if self.legs.is_some() || !dot.seq.is_multiple_of(ONE_IN) {
+        // disk, and a disk that is filled takes too long to recover.
+        if self.legs.is_some() || !self.sizes.is_empty() || !dot.seq.is_multiple_of(ONE_IN) {
             return;
         }
         let needed = usize::from(reply.by.needed);

@@ -66,7 +66,7 @@ impl World {
         let was_full = std::mem::take(&mut process.disk_full);
         while let Some(request) = process.disk_queue.pop_front() {
             match process.writer.write(&mut process.disk, &request) {
-                Ok(()) => {}
+                Ok(()) => process.meters.note_written(&request),
                 Err(error) if is_full(&error) => {
                     process.disk_queue.push_front(request);
                     process.disk_full = true;
@@ -87,6 +87,7 @@ impl World {
             self.disk_event(proc, if is_full { DiskEvent::Full } else { DiskEvent::Room });
         }
         self.disk_event(proc, DiskEvent::Written(written));
+        self.measure_disk(proc, is_full != was_full);
     }
 
     pub(super) fn disk_done(&mut self, proc: ProcId, life: u64) {
@@ -108,7 +109,7 @@ impl World {
         self.disk_begin(proc);
     }
 
-    fn disk_event(&mut self, proc: ProcId, event: DiskEvent) {
+    pub(super) fn disk_event(&mut self, proc: ProcId, event: DiskEvent) {
         match self.procs[proc.0].running {
             Running::Manager(_) => self.tell_manager(proc, manager::io::Input::Disk(event)),
             Running::Node(_) => self.tell_node(proc, node::io::Input::Disk(event)),

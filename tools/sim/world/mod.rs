@@ -18,6 +18,7 @@ mod ports;
 mod rot;
 mod seen;
 mod sockets;
+mod space;
 mod upgrade;
 
 pub(super) use outages::Outage;
@@ -25,6 +26,7 @@ pub(super) use ports::{Intercepted, PortOptions, Ports};
 pub(super) use rot::Rot;
 pub(super) use seen::{Harm, Seen};
 pub(super) use sockets::{Received, peer_of};
+pub(super) use space::{Meters, Sizes};
 
 use super::climate::Climate;
 use super::legs::Model;
@@ -165,6 +167,8 @@ pub(super) struct World {
     /// A node's processing time per message sent; 0 makes work instantaneous.
     pub(super) work_us: u64,
     pub(super) procs: Vec<Process>,
+    /// The nodes whose disks and memory are limited.
+    pub(super) sizes: BTreeMap<ProcId, Sizes>,
     pub(super) seen: Seen,
     pub(super) written: audit::Written,
     /// The largest wall clock error so far.
@@ -608,6 +612,7 @@ impl World {
         if self.procs[proc.0].life != life {
             return;
         }
+        self.measure_disk(proc, false);
         self.hear_clients(proc);
         self.advance_ports(proc);
         loop {
@@ -617,6 +622,7 @@ impl World {
             }
         }
         self.flush_ports(proc);
+        self.measure_memory(proc);
         self.procs[proc.0].turn_open = false;
         let checked = self.node(proc).map_or(Ok(()), Node::check_invariants);
         self.note_invariants(proc, checked);

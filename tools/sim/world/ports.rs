@@ -23,6 +23,7 @@ use gtstore_ports::gateway::{self, Compat, Gateway, Hosts, Origins};
 use gtstore_ports::redis::session::{self, ConnAction, Order, Sessions};
 use gtstore_ports::redis::{self, Usage, run};
 use gtstore_ports::service::{Context, Output, Question, Service};
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::ring::{Durability, Placement};
 use gtstore_protocol::transport::{NetEvent, Unsent};
 use gtstore_protocol::types::{ClientId, ConnId};
@@ -79,6 +80,12 @@ struct PasswordCheck {
     by: Checker,
     is_right: bool,
     done_us: u64,
+}
+
+impl Ports {
+    pub(super) fn set_budget(&mut self, budget: Budget) {
+        self.service.set_budget(budget);
+    }
 }
 
 impl std::fmt::Debug for Ports {
