@@ -62,7 +62,7 @@ pub use index::loans::LoanName;
 pub use index::matching::{Met, Search};
 pub use index::outline::{CacheSlot, Kind, Location, Outline, Stored, StoredSibling};
 pub use index::prefetch::Prefetch;
-pub use index::recency::IdleKey;
+pub use index::recency::{Among, IdleKey};
 pub use index::tree::LEAVES;
 pub use index::weight::Weight;
 pub use io::{DiskEvent, DiskRequest, Gather, ReadDone, ReadId, ReadRequest, Stretch, Ticket, read_stretch};

@@ -166,6 +166,7 @@ pub const CATCHES: &[Catch] = &[
     bug(TtlFromUnlock, Troubles, 15, ""),
     bug(EvictLocally, Troubles, 16, "a copy has"),
     bug(EvictPinned, Troubles, 16, "a lock was"),
+    bug(EvictWithoutTtl, Troubles, 16, "has no TTL"),
     bug(BoundByHandAlone, Troubles, 16, "a copy has"),
     bug(DownByRumour, Large, 1, ""),
     bug(KeepVerdict, Large, 17, ""),

@@ -1,6 +1,7 @@
 //! For tests: recounts all that the index keeps up to date step by step.
 
 use super::Index;
+use super::census::Expiry;
 use super::entry::Entry;
 use super::shelf::Shelf;
 use super::weight::{Weight, bytes_of};
@@ -17,6 +18,7 @@ impl Index {
                 let entry = Entry::new(self.arena.get(handle));
                 let (key, outline) = ((keyspace, entry.key()), entry.outline(&self.actors));
                 weight.note(key, 0, bytes_of(key, outline.siblings(), shelf.horizon.at(tag)));
+                weight.note_expiry(key, None, Some(Expiry::of(outline.siblings())));
                 let contents = outline.siblings().iter().map(|sibling| sibling.content);
                 cached.extend(contents.filter_map(|it| Some((handle, it.slot?, it.kind.value_bytes()))));
             }

@@ -45,6 +45,12 @@ impl Expiry {
         };
         siblings.iter().map(expiry).max().unwrap_or(Self::DELETED)
     }
+
+    /// Whether the key has a value, and all its values expire.
+    #[inline(always)]
+    pub(super) fn is_timed(self) -> bool {
+        self != Self::DELETED && self != Self::NEVER
+    }
 }
 
 impl Census {
@@ -106,7 +112,7 @@ impl Census {
 
     fn add(&mut self, expiry: Expiry) {
         *self.count_of(expiry) += 1;
-        if expiry != Expiry::DELETED && expiry != Expiry::NEVER {
+        if expiry.is_timed() {
             *self.expiring.entry(expiry.0).or_default() += 1;
         }
     }

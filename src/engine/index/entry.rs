@@ -37,6 +37,8 @@ const LOGGED: u8 = 1 << 5;
 /// Marks a key that was not used recently; see [`recency`](super::recency). Only an entry's head byte has this flag,
 /// and a newly encoded entry never does.
 const IDLE: u8 = 1 << 6;
+/// Marks a key whose expiry is not a TTL of its own. Like [`IDLE`], it lasts until the key is written.
+const SPARED: u8 = 1 << 7;
 
 const SLOT_BYTES: usize = 6;
 const VARINT_BYTES_MAX: usize = 10;
@@ -161,6 +163,13 @@ pub fn set_idle(entry: &mut [u8], is_idle: bool) {
     }
 }
 
+/// Marks an entry whose expiry is not a TTL of its own, so that [`Entry::may_have_ttl`] is false.
+pub fn set_spared(entry: &mut [u8]) {
+    if let Some(head) = entry.first_mut() {
+        *head |= SPARED;
+    }
+}
+
 /// A packed entry.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry<'a> {
@@ -191,6 +200,12 @@ impl<'a> Entry<'a> {
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.head & IDLE != 0
+    }
+
+    /// False if the head byte alone shows that the key has no TTL.
+    #[must_use]
+    pub fn may_have_ttl(&self) -> bool {
+        self.head & SPARED == 0 && self.head & (SOLE | EXPIRES) != SOLE
     }
 
     /// Decodes the context and all siblings.

@@ -202,9 +202,10 @@ impl Index {
         let (keys, bytes) = weight(key, after.1);
         self.keys = self.keys + keys - old_keys;
         self.bytes = self.bytes + bytes - old_bytes;
-        let expiry = before.map(|before| Expiry::of(before.siblings()));
-        self.census.note((spot.shard.0, key), expiry, Some(Expiry::of(after.1)));
+        let (old_expiry, expiry) = (before.map(|it| Expiry::of(it.siblings())), Some(Expiry::of(after.1)));
+        self.census.note((spot.shard.0, key), old_expiry, expiry);
         let shelf = shelf_mut(&mut self.shelves, spot.shard);
+        shelf.weight.note_expiry((spot.shard.0, key), old_expiry, expiry);
         shelf.tree.swap(spot.tag, old_hash, hash_of_parts(spot.tag, after));
         let (key, horizon) = ((spot.shard.0, key), shelf.horizon.at(spot.tag));
         let held = before.map(Outline::siblings).unwrap_or_default();
@@ -500,6 +501,7 @@ impl Index {
         shelf.tree.swap(spot.tag, hash_of(spot.tag, outline), 0);
         let bytes = bytes_of((shard.0, key), outline.siblings(), shelf.horizon.at(spot.tag));
         shelf.weight.note((shard.0, key), bytes, 0);
+        shelf.weight.note_expiry((shard.0, key), Some(Expiry::of(outline.siblings())), None);
         self.shelf_bytes -= shelf.footprint();
         shelf.remove(spot.tag, handle);
         self.shelf_bytes += shelf.footprint();

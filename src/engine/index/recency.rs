@@ -5,6 +5,7 @@
 //! clears the bit at no cost, and a read clears it through [`Engine::touch`]. The bits are not stored on disk, so no
 //! key is idle after a restart.
 
+use super::census::Expiry;
 use super::entry::{self, Entry};
 use super::outline::Outline;
 use super::shelf::Shelf;
@@ -23,6 +24,27 @@ pub struct IdleKey<'a> {
     pub outline: Outline,
     /// The bytes that the key counts toward its keyspace's size limit, not including the pages of a collection.
     pub bytes: u64,
+}
+
+/// The keys among which eviction chooses.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Among {
+    /// All keys of clients.
+    #[default]
+    AllKeys,
+    /// The keys whose values all have an expiry, and that were not [spared](Engine::spare).
+    Expiring,
+}
+
+impl Among {
+    /// Whether an entry may be among these keys. This decodes nothing, so a pass over other keys is cheap.
+    fn may_have(self, entry: &Entry<'_>) -> bool {
+        self == Self::AllKeys || entry.may_have_ttl()
+    }
+
+    fn has(self, outline: &Outline) -> bool {
+        self == Self::AllKeys || Expiry::of(outline.siblings()).is_timed()
+    }
 }
 
 impl Engine {
@@ -69,18 +91,37 @@ impl Engine {
         self.index.seek_hashed(key).handle.is_some_and(|it| Entry::new(self.index.arena.get(it)).is_idle())
     }
 
-    /// Runs an eviction pass over a shard from the tag `from` on: marks keys as idle, and calls `show` for those that
-    /// were idle already. It stops after `looks` keys, counting `looks` down, or when `show` returns false. Returns the
-    /// tag at which to resume, or `None` at the end of the shard.
+    /// The outline of a key that is idle, and is `among` the keys that may be evicted.
+    #[must_use]
+    pub fn candidate(&self, key: HashedKey<'_>, among: Among) -> Option<Outline> {
+        let entry = Entry::new(self.index.arena.get(self.index.seek_hashed(key).handle?));
+        let outline = (entry.is_idle() && among.may_have(&entry)).then(|| entry.outline(&self.index.actors));
+        outline.filter(|outline| among.has(outline))
+    }
+
+    /// Takes a key out of [`Among::Expiring`] until it is next written, because its expiry is not a TTL of its own.
+    pub fn spare(&mut self, key: HashedKey<'_>) {
+        if let Some(handle) = self.index.seek_hashed(key).handle {
+            entry::set_spared(self.index.arena.get_mut(handle));
+        }
+    }
+
+    /// Runs an eviction pass over a shard from the tag `from` on: marks the keys that are `among` the candidates as
+    /// idle, and calls `show` for those that were idle already. It stops after `looks` keys, counting `looks` down, or
+    /// when `show` returns false. Returns the tag at which to resume, or `None` at the end of the shard.
     pub fn pass(
         &mut self,
         (shard, from): (Shard, u32),
+        among: Among,
         looks: &mut usize,
         mut show: impl FnMut(IdleKey<'_>) -> bool,
     ) -> Option<u32> {
         let Index { shelves, arena, actors, .. } = &mut self.index;
         let (mut last, mut goes_on) = (None, true);
         let shelf = shelves.get(&shard.0)?.get(usize::from(shard.1.0))?;
+        if among == Among::Expiring && shelf.weight.expiring_keys == 0 {
+            return None;
+        }
         for (tag, handle) in shelf.after(from, |_| Ordering::Greater) {
             // Stop only between different tags, because the pass resumes from a tag.
             if last.replace(tag) != Some(tag) && (*looks == 0 || !goes_on) {
@@ -88,12 +129,15 @@ impl Engine {
             }
             *looks = looks.saturating_sub(1);
             let entry = Entry::new(arena.get(handle));
+            if !among.may_have(&entry) {
+                continue;
+            }
             if !entry.is_idle() {
                 entry::set_idle(arena.get_mut(handle), true);
             } else if !weight::is_page((shard.0, entry.key())) {
                 let (key, outline) = (entry.key(), entry.outline(actors));
                 let bytes = weight::bytes_of((shard.0, key), outline.siblings(), shelf.horizon.at(tag));
-                goes_on &= bytes == 0 || show(IdleKey { key, outline, bytes });
+                goes_on &= bytes == 0 || !among.has(&outline) || show(IdleKey { key, outline, bytes });
             }
         }
         None

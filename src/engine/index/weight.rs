@@ -3,6 +3,7 @@
 //! A key counts with the bytes of its name and its values. Tombstones do not count, nor do the results that a strong
 //! key keeps for retries. An expired value counts until it is removed, or until the [sweep](super::expiry) finds it.
 
+use super::census::Expiry;
 use super::outline::{Kind, Stored};
 use gtstore_protocol::types::{KeyspaceId, WallMs};
 use gtstore_protocol::version::Sibling;
@@ -17,6 +18,8 @@ pub struct Weight {
     pub bytes: u64,
     /// The part of `bytes` that is in the pages of collections.
     pub page_bytes: u64,
+    /// The number of client keys whose values all have an expiry, including those that have expired.
+    pub expiring_keys: u32,
     /// Set when a key loses its value while the shard has collection pages. Those pages may now be orphans.
     pub(super) is_bereft: bool,
 }
@@ -39,6 +42,20 @@ impl Weight {
         } else {
             self.keys = self.keys + u64::from(after > 0) - u64::from(before > 0);
             self.is_bereft |= after == 0 && self.page_bytes > 0;
+        }
+    }
+
+    /// Updates the count of expiring keys after a key has changed. `None` stands for a key that is not stored.
+    #[inline(always)]
+    pub(super) fn note_expiry(
+        &mut self,
+        key: (KeyspaceId, &[u8]),
+        before: Option<Expiry>,
+        after: Option<Expiry>,
+    ) {
+        let (before, after) = (before.is_some_and(Expiry::is_timed), after.is_some_and(Expiry::is_timed));
+        if before != after && !is_page(key) {
+            self.expiring_keys = self.expiring_keys + u32::from(after) - u32::from(before);
         }
     }
 }

@@ -579,6 +579,8 @@ mutants! {
     EvictBlindly,
     /// A full keyspace evicts keys that a transaction has locked or still needs, like any other keys.
     EvictPinned,
+    /// A full keyspace that is to evict only keys with a TTL evicts the others too.
+    EvictWithoutTtl,
     /// A keyspace over its size cap accepts writes however far its evictions lag behind.
     BoundByHandAlone,
     /// An owner at the highest stage of memory pressure refuses every write of a value, even to a key that it already

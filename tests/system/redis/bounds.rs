@@ -79,6 +79,41 @@ fn the_pages_of_a_collection_count_and_go_with_their_key() {
 }
 
 #[test]
+fn only_keys_with_a_ttl_of_their_own_are_evicted_and_then_writes_are_refused() {
+    let mut cluster = Cluster::new(3, 3);
+    keyspace(
+        &cluster,
+        "create redis-0 --strong --durability os --max-bytes 200KiB --when-full evict-expiring",
+    );
+    let (mut client, element) = (Client::of(&mut cluster.nodes[0]), "e".repeat(100));
+    let fields: String = (0..100).map(|field| format!(" f{field}")).collect();
+    let mut lines = vec![format!("RPUSH queue{}", format!(" {element}").repeat(500))];
+    for hash in ["flat", "own"] {
+        lines.extend([format!("HSET {hash} f v"), format!("HEXPIRE {hash} 1000 FIELDS 1 f")]);
+    }
+    lines.push(format!(
+        "HSET paged{}",
+        (0..100).map(|field| format!(" f{field} {element}")).collect::<String>()
+    ));
+    lines.push(format!("HEXPIRE paged 1000 FIELDS 100{fields}"));
+    lines.extend(["EXPIRE own 2000", "SET persisted v EX 1000", "PERSIST persisted"].map(str::to_owned));
+    for key in 0..100 {
+        lines.push(format!("RPUSH k{key}{}", format!(" {element}").repeat(100)));
+        lines.push(format!("EXPIRE k{key} 1000"));
+    }
+    for line in &lines {
+        let reply = client.ask(line);
+        assert!(!reply.starts_with('-'), "{}: {reply}", &line[..10]);
+    }
+    let mut sets = (0..300).map(|key| client.ask(&format!("SET kept{key} {}", element.repeat(10))));
+    let refusal = sets.find(|reply| reply != "OK").unwrap();
+    assert!(refusal.starts_with("-OOM") && refusal.contains("no key to evict"), "{refusal}");
+    let checks = ["LLEN queue", "HLEN paged", "EXISTS flat persisted kept0", "EXISTS own k0 k50 k99"];
+    assert_eq!(pipeline(&mut client, &checks), ["500", "100", "3", "0"]);
+    assert_eq!(info(&mut client, "evicted_keys"), 101);
+}
+
+#[test]
 fn config_set_names_the_command_that_sets_a_policy_and_info_then_names_it_as_redis_does() {
     let mut cluster = Cluster::new(1, 1);
     let mut client = Client::of(&mut cluster.nodes[0]);

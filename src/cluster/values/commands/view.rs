@@ -32,9 +32,12 @@ pub(super) const NOT_PORTABLE: Reply = Reply::fixed_error(
     "ERR this command must copy a whole collection, which may then have at most 1 MiB; choose a key of 1 to 1000 bytes",
 );
 
-/// The error for a command that would add data to a keyspace that has reached its size limit.
-pub const KEYSPACE_FULL: Reply =
-    Reply::fixed_error("OOM command not allowed when used memory > 'maxmemory'.");
+/// The error for a command that would add data to a keyspace that has reached its size limit. Its first sentence is the
+/// one that Redis clients know.
+pub const KEYSPACE_FULL: Reply = Reply::fixed_error(
+    "OOM command not allowed when used memory > 'maxmemory'. The database is at its bound, and its maxmemory-policy \
+     leaves no key to evict; delete keys, or see `gtstore help keyspace`",
+);
 
 /// A key's value as it is stored.
 #[derive(Clone, PartialEq, Eq, Debug)]

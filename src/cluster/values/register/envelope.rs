@@ -114,6 +114,13 @@ fn put_at(stamp: Stamp) -> Effect {
     Effect::new(Status::Applied, stamp.0, 0)
 }
 
+/// Whether a register with this stamp may hold more than a plain string. Any other kind takes a byte behind the
+/// receipts, so the stamp rules it out if it counts no receipt, or only that of one put.
+#[must_use]
+pub fn may_be_collection(stamp: Stamp) -> bool {
+    ![0, RECEIPT_BYTES_MIN as u64].contains(&(stamp.0 & COUNT))
+}
+
 impl Register {
     /// An estimate of the bytes that [`seal`](Self::seal) writes.
     #[must_use]

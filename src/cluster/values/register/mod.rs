@@ -31,7 +31,7 @@ mod string;
 #[cfg(test)]
 mod tests;
 
-pub use envelope::{last_change, plain_string};
+pub use envelope::{last_change, may_be_collection, plain_string};
 pub use gtstore_protocol::wire::peer::is_pinned;
 pub use hold::{Holder, Lock, is_reserved, transaction_of};
 pub use lease::LeaderClock;

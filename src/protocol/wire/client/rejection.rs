@@ -199,8 +199,8 @@ impl fmt::Display for Rejection {
                 "the user is over its limit of requests or bytes a second; nothing was begun; try again later",
             ),
             Self::KeyspaceFull => f.write_str(
-                "the keyspace is at its bound; nothing was written; delete keys, or raise the bound with \
-                 `gtstore keyspace set NAME --max-bytes SIZE`; reads and deletes go on",
+                "the keyspace is at its bound, and has no key that it may evict; nothing was written; delete keys, or \
+                 raise the bound with `gtstore keyspace set NAME --max-bytes SIZE`; reads and deletes go on",
             ),
             Self::MajorityLost => f.write_str(
                 "most copies of the key were lost, so acknowledged writes may be missing; nothing was read or \

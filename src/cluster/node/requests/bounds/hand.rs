@@ -5,11 +5,11 @@
 use crate::env::Env;
 use crate::limits::{EVICT_LOOKS_PER_TURN, EVICTED_AT_ONCE, STRONG_SWEEP_KEYS};
 use crate::requests::strong::Suspects;
-use gtstore_engine::{IdleKey, Outline};
+use gtstore_engine::{Among, IdleKey, Outline};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard, WallMs};
 use gtstore_values::pages::PageName;
-use gtstore_values::register::is_pinned;
+use gtstore_values::register::{is_pinned, may_be_collection};
 use std::collections::BTreeMap;
 
 /// Laps after which an idle key must have been found: the rest of the current lap, one that marks all keys, and one
@@ -22,6 +22,10 @@ pub(super) struct Hand {
     at: (SectorId, u32),
     /// The laps that have ended since the hand last picked a key; `None` before the first lap has ended.
     laps: Option<u8>,
+    /// The keys among which the hand has looked in those laps.
+    among: Among,
+    /// How many such keys there were when the last lap ended.
+    candidates: u64,
     /// The shards in which a removed collection may have left its pages behind, each with the key hash at which the
     /// search for those pages continues.
     bereft: BTreeMap<SectorId, u32>,
@@ -29,6 +33,13 @@ pub(super) struct Hand {
 
 /// The keys of one shard that are to be evicted, with their versions.
 pub(super) type Picked = (Shard, Vec<(Key, Outline)>);
+
+/// The keys that a keyspace may evict now; `None` if it does not evict.
+pub fn evictable(keyspace: KeyspaceId, env: &Env) -> Option<Among> {
+    let limits = env.table()?.limits_of(keyspace);
+    let spares = limits.spares_keys_without_ttl() && !env.is_planted(Mutant::EvictWithoutTtl);
+    limits.evicts().then_some(if spares { Among::Expiring } else { Among::AllKeys })
+}
 
 impl Hand {
     /// Advances the hand until it has picked keys of `wanted_bytes`, or its turn or its lap is over. With
@@ -40,6 +51,14 @@ impl Hand {
         wanted_bytes: u64,
         env: &mut Env,
     ) -> Vec<Picked> {
+        let Some(among) = evictable(keyspace, env) else { return Vec::new() };
+        if std::mem::replace(&mut self.among, among) != among {
+            self.laps = None;
+        }
+        // A stuck hand goes slowly, and writes are refused meanwhile. New keys give it a reason to hurry again.
+        if self.is_stuck() && self.count_candidates(keyspace, led, env) > self.candidates {
+            self.laps = Some(0);
+        }
         let (mut picked, mut looks) = (Vec::new(), EVICT_LOOKS_PER_TURN);
         let (mut count, mut bytes, spares_locks) = (0, 0, !env.is_planted(Mutant::EvictPinned));
         let wants_more =
@@ -50,13 +69,15 @@ impl Hand {
             if env.leader_of(shard) != Some(env.me()) || env.replica.withholds(shard) {
                 continue;
             }
-            // Only a collection's value says which pages it has, so each key is assumed to have a proportional share of
-            // the shard's pages.
+            // Only a collection's value says which pages it has, so each key that may be one is assumed to have a
+            // proportional share of the shard's pages.
             let (weight, mut victims) = (env.replica.engine.weight(shard), Vec::new());
             let factor = weight.bytes as f64 / (weight.bytes - weight.page_bytes).max(1) as f64;
-            let next = env.replica.engine.pass((shard, from), &mut looks, |idle: IdleKey<'_>| {
-                let is_lock = keyspace.is_strong() && is_pinned(idle.outline.highest_stamp()) && spares_locks;
+            let next = env.replica.engine.pass((shard, from), among, &mut looks, |idle: IdleKey<'_>| {
+                let stamp = idle.outline.highest_stamp();
+                let is_lock = keyspace.is_strong() && is_pinned(stamp) && spares_locks;
                 if wanted_bytes > 0 && !is_lock {
+                    let factor = if may_be_collection(stamp) { factor } else { 1.0 };
                     (count, bytes) = (count + 1, bytes + (idle.bytes as f64 * factor) as u64);
                     victims.push((Key::copy_from_slice(idle.key), idle.outline));
                 }
@@ -74,7 +95,13 @@ impl Hand {
             }
         }
         (self.at, self.laps) = (Default::default(), Some(self.laps.unwrap_or(0).saturating_add(1)));
+        self.candidates = self.count_candidates(keyspace, led, env);
         picked
+    }
+
+    fn count_candidates(&self, keyspace: KeyspaceId, led: &[SectorId], env: &Env) -> u64 {
+        let weights = led.iter().map(|&sector| env.replica.engine.weight((keyspace, sector)));
+        weights.map(|it| if self.among == Among::Expiring { it.expiring_keys.into() } else { it.keys }).sum()
     }
 
     /// Notes that a key of this shard was removed, and may have left pages.
@@ -121,7 +148,7 @@ impl Hand {
         self.laps.is_none()
     }
 
-    /// Whether no key can be evicted: all are locks, or are used all the time.
+    /// Whether no key can be evicted: all are locks, are spared for lack of a TTL, or are used all the time.
     pub(super) fn is_stuck(&self) -> bool {
         self.laps >= Some(LAPS_TO_FIND)
     }

@@ -26,6 +26,7 @@ use gtstore_protocol::wire::local;
 use gtstore_protocol::wire::peer::PeerRequest;
 use gtstore_values::events::Event;
 use hand::Hand;
+pub(super) use hand::evictable;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]

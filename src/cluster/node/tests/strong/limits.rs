@@ -124,6 +124,42 @@ fn an_eviction_spares_a_write_that_its_node_has_not_seen() {
 }
 
 #[test]
+fn a_key_is_not_evicted_for_a_ttl_that_it_is_losing_and_goes_once_it_has_one_again() {
+    shows(
+        Mutant::EvictWithoutTtl,
+        ["a", "failed", "missing"],
+        ["missing", "applied", "missing"],
+        |planted| {
+            let mut cluster = Cluster::of_three(planted);
+            assert_eq!([cluster.put(1, "a"), cluster.act(1, Action::Expire(600_000))], ["applied"; 2]);
+            // The leader's index has the TTL until the others have voted, so the hand picks the key.
+            cluster.hold(|(kind, ..)| kind == Vote);
+            let persist = cluster.command(Condition::Always, Action::Persist);
+            let persisted = cluster.begin(1, &persist);
+            let limits = KeyspaceLimits {
+                bytes_max: 1,
+                when_full: WhenFull::EvictExpiring,
+                ..KeyspaceLimits::DEFAULT
+            };
+            cluster.change_table(|table| {
+                table.edit_keyspace(KeyspaceId::FIRST_STRONG, &Edit::Limit(limits)).unwrap()
+            });
+            cluster.pass(100);
+            cluster.hold(|_| false);
+            assert_eq!(cluster.answer(persisted), "applied");
+            let read = |cluster: &mut Cluster| {
+                cluster.pass(500);
+                let read = cluster.begin_get_through(1);
+                cluster.answer(read)
+            };
+            let (kept, written) = (read(&mut cluster), cluster.put(1, "b"));
+            cluster.act(1, Action::Expire(600_000));
+            [kept, written, read(&mut cluster)]
+        },
+    );
+}
+
+#[test]
 fn an_expired_key_keeps_no_write_out_of_a_bounded_eventual_keyspace() {
     let (mut cluster, mut brief) = (Cluster::of_three(Planted::NONE), put(1, None, "a"));
     if let DataRequest::Put { write, .. } = &mut brief {

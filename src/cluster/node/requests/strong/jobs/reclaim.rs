@@ -1,23 +1,24 @@
 //! The jobs that delete data without a client's request: pages that may be orphans (`redis::orphans`), and the keys
 //! that a bounded keyspace evicts.
 
-use super::attempt::{Asked, Attempt, Scope};
+use super::attempt::{Asked, Attempt, Scope, Used};
 use super::job::{Job, JobParts, Later, Work};
 use super::latest::Reads;
 use super::leader::{Leader, Needs, RunResult};
 use crate::env::Env;
+use crate::requests::bounds::evictable;
 use crate::requests::strong::redis::orphans::{Suspects, needs};
-use gtstore_engine::HashedKey;
+use gtstore_engine::{Among, HashedKey};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, Shard, Stamp};
-use gtstore_values::register::Rules;
+use gtstore_values::register::{Rules, may_be_collection};
 
 /// What a job of [`Work::Reclaim`] deletes.
 #[derive(Debug)]
 pub enum Removal {
     /// Deletes these pages, unless their key still holds their collection.
     Orphans(Suspects),
-    /// Evicts those of `keys` that are still idle, and lists them in `taken`.
+    /// Evicts those of `keys` that may still be evicted, and lists them in `taken`.
     Victims { shard: Shard, keys: Vec<Key>, taken: Vec<Key> },
 }
 
@@ -70,8 +71,8 @@ impl Leader {
         Ok(attempt.commit(std::iter::once(head), env))
     }
 
-    /// Evicts the keys that are still idle, and that no other job is changing or waiting for. Such a key is unchanged
-    /// since it was picked for eviction, so it need not be read.
+    /// Evicts the keys that are still idle, that the keyspace's policy still lets go, and that no other job is changing
+    /// or waiting for. The attempt succeeds only if the index has each key's latest state, so that is what is checked.
     fn evict(
         &mut self,
         keys: &[Key],
@@ -81,14 +82,25 @@ impl Leader {
         rules: &Rules,
         env: &mut Env,
     ) -> RunResult {
-        let is_idle = |key: &&Key| {
+        let Some(among) = evictable(scope.keyspace(), env) else { return Ok(Needs::Nothing) };
+        let needs_ttl = among == Among::Expiring;
+        let ask = |key| {
+            let asked = Asked::new(key);
             let key = HashedKey::new(scope.home, key);
-            env.replica.engine.is_idle(key) && self.cells.find(key).is_none()
+            let outline =
+                env.replica.engine.candidate(key, among).filter(|_| self.cells.find(key).is_none())?;
+            // A hash expires with its last field. Only its value shows whether the key has a TTL of its own.
+            Some(Asked { overwrites: !(needs_ttl && may_be_collection(outline.highest_stamp())), ..asked })
         };
-        let asked: Vec<_> =
-            keys.iter().filter(is_idle).map(|key| Asked { overwrites: true, ..Asked::new(key) }).collect();
+        let asked: Vec<_> = keys.iter().filter_map(ask).collect();
         let mut attempt = Attempt::new(self, scope, reads, rules, env);
         let mut victims: Vec<_> = attempt.get_all(asked.into_iter(), env)?.into_iter().flatten().collect();
+        let is_spared = |it: &mut Used<'_>| {
+            needs_ttl && it.register.held().stored.is_some_and(|it| it.expiry_ms.is_none())
+        };
+        for spared in victims.extract_if(.., is_spared) {
+            env.replica.engine.spare(HashedKey::new(scope.home, spared.key()));
+        }
         for victim in &mut victims {
             victim.register.replace(None, Stamp(0), rules);
             victim.is_changed = true;
