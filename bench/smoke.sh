@@ -29,6 +29,7 @@ benchmarks=(
   "bench/queues.sh --modes calm --jobs 16 --rounds 1 --libraries celery,rq --sectors 64"
   "bench/queues.sh --modes faults --jobs 80 --libraries sidekiq --sectors 64"
   "bench/queues.sh --jobs 16 --rounds 1 --libraries sidekiq --sectors 64 --against $bin"
+  "bench/full-cache.py --programs $bin --seconds 20 --times 0.2"
   "bench/failover.sh judge"
   "bench/backlog.sh --jobs 50 --sectors 16"
   "bench/instructions.sh --ops 100 --keys 100 --pipeline 1 --nodes 1"
@@ -65,7 +66,7 @@ run() {
       [ "${words[1]}" = judge ] || [ $UID = 0 ] || { .ci/left-out "${words[0]}" "it needs root"; return; }
       ;;
     bench/instructions.sh) needs=(valgrind) ;;
-    bench/soak.sh)
+    bench/soak.sh | bench/full-cache.py)
       docker info >/dev/null 2>&1 || { .ci/left-out "${words[0]}" "no Docker engine answers"; return; }
       # It gives each step three minutes, and then says which one is stuck.
       seconds_max=900
