@@ -18,6 +18,8 @@ pub(crate) const FORGOTTEN_MAX: u64 = 1 << 16;
 /// Records that mark keys as removed for good do not trigger compaction by their size while they take fewer bytes than
 /// this, however small the segments are.
 pub(crate) const FORGOTTEN_BYTES_MIN: u64 = 1 << 20;
+/// On a small node, `FORGOTTEN_BYTES_MIN` is at most the memory budget divided by this number.
+pub(crate) const FORGOTTEN_BUDGET_PART: u64 = 128;
 /// For every this many stored keys, the log may hold one record that marks a key as removed for good. Dropping those
 /// records takes a pass over the whole log, which must not become more frequent as the log grows.
 pub(crate) const KEYS_PER_FORGOTTEN: u64 = 8;

@@ -98,7 +98,7 @@ impl Engine {
     /// compaction: a missing index file only slows startup.
     fn build_indexes(&mut self) {
         let free_min = self.settings.reserve_bytes.saturating_add(self.settings.segment_bytes);
-        if self.reads.is_indexing() || !self.compaction.has_free(free_min) {
+        if self.reads.is_indexing() || !self.has_free(free_min) {
             return;
         }
         if let Some((start, end)) = self.segments.take_unindexed(self.log.watermark()) {

@@ -2,7 +2,7 @@
 
 use super::Engine;
 use crate::limits::{WAITING_BYTES_MAX, WAITING_BYTES_MIN};
-use gtstore_protocol::memory::Budget;
+use gtstore_protocol::memory::{Budget, Pressure};
 use gtstore_protocol::ring::Durability;
 
 /// Statistics of an engine.
@@ -30,6 +30,12 @@ pub struct MemoryUse {
     /// What cannot be evicted: live and dead keys, hints, the keys that the log still lists as removed, and the values
     /// of memory-only keyspaces.
     pub index_bytes: u64,
+    /// The part of `index_bytes` that the values of memory-only keyspaces take.
+    pub value_bytes: u64,
+    /// The `value_bytes` from which new values are refused.
+    pub value_bytes_max: u64,
+    /// An estimate of the part of `index_bytes` that dead and removed keys take.
+    pub dead_bytes: u64,
     /// Cached values, which are also in the log.
     pub cache_bytes: u64,
     /// Log records that wait for the disk, the changed keys that watches read, and the snapshots of backups.
@@ -47,8 +53,15 @@ impl Engine {
     /// The memory in use. This takes constant time.
     #[must_use]
     pub fn memory(&self) -> MemoryUse {
+        let (resident, removed) = (self.index.resident_bytes() as u64, self.valueless.bytes() as u64);
+        let (pinned, (live_keys, dead_keys)) = (self.index.pinned(), self.key_counts());
+        let value_bytes = pinned.small + pinned.large;
+        let bytes_per_key = resident.saturating_sub(value_bytes) / (live_keys + dead_keys).max(1);
         MemoryUse {
-            index_bytes: (self.index.resident_bytes() + self.valueless.bytes()) as u64,
+            index_bytes: resident + removed,
+            value_bytes,
+            value_bytes_max: pinned.bytes_max(self.settings.cache_bytes as u64),
+            dead_bytes: dead_keys * bytes_per_key + removed,
             cache_bytes: self.index.cache_bytes() as u64,
             buffer_bytes: self.log.buffer_bytes() + (self.changes.bytes() + self.index.pins.bytes) as u64,
         }
@@ -61,8 +74,10 @@ impl Engine {
         self.index.is_full() || self.valueless.is_full
     }
 
-    /// Lowers the limit on the bytes of log records that may wait for the disk, to suit the node's memory budget.
-    pub fn limit_backlog(&mut self, budget: Budget) {
+    /// Fits two limits to the node's memory budget: on the log records that wait for the disk, and on the keys that the
+    /// log still lists as removed.
+    pub fn set_budget(&mut self, budget: Budget) {
+        self.valueless.set_budget(budget);
         self.log.waiting_bytes_max = (budget.scale(WAITING_BYTES_MAX as usize) as u64).max(WAITING_BYTES_MIN);
     }
 
@@ -72,16 +87,16 @@ impl Engine {
         durability != Durability::Memory && self.log.is_behind()
     }
 
-    /// Whether new values for memory-only keyspaces must be refused.
+    /// How close the values of memory-only keyspaces are to their limit. Replicas of values are refused at a later
+    /// stage than new values.
     #[must_use]
-    pub fn is_memory_full(&self) -> bool {
-        self.index.pinned().is_full(self.settings.cache_bytes as u64)
-    }
-
-    /// Whether even replicas of memory-only values must be refused. They have a higher limit than new values.
-    #[must_use]
-    pub fn is_memory_used_up(&self) -> bool {
-        self.index.pinned().is_used_up(self.settings.cache_bytes as u64)
+    pub fn value_pressure(&self) -> Pressure {
+        let (pinned, bytes_max) = (self.index.pinned(), self.settings.cache_bytes as u64);
+        match pinned.is_full(bytes_max) {
+            false => Pressure::Ample,
+            true if pinned.is_used_up(bytes_max) => Pressure::Scarce,
+            true => Pressure::Short,
+        }
     }
 
     /// The number of keys with at least one value, and the total bytes of keys and values.

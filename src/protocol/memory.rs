@@ -9,19 +9,21 @@ pub struct Budget {
     pub bytes: u64,
 }
 
-/// How close a node is to its budget. Each stage includes the measures of the stages before it.
+/// How close a node is to its memory budget, or to the end of its disk (`docs/design/space.md`). Each stage includes
+/// the measures of the stages before it. Reads, pops and deletes go on in all of them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Pressure {
     /// There is room for everything.
     #[default]
     Ample,
-    /// The node warns, and halves the buffers of its clients.
+    /// Caches give way. For memory the node halves the buffers of its clients, and for the disk it compacts early.
     Tight,
-    /// The node refuses puts. Reads and deletes go on.
+    /// The node refuses puts.
     Short,
-    /// The node refuses values from hints, repairs and moves, and cuts all buffers to an eighth.
+    /// The node refuses values from hints, repairs and moves, and from leaders that have a majority without it. For
+    /// memory it cuts all buffers to an eighth, and for the disk writes wait for compaction.
     Scarce,
-    /// The node refuses repairs and moves, and every write or delete of a key that it does not hold.
+    /// The node refuses whatever would add to its data.
     Last,
 }
 
@@ -97,6 +99,30 @@ impl Pressure {
     #[must_use]
     pub fn refuses_puts(self) -> bool {
         self >= Self::Short
+    }
+
+    /// The stage's name, as INFO and the manual give it.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Ample => "ample",
+            Self::Tight => "tight",
+            Self::Short => "short",
+            Self::Scarce => "scarce",
+            Self::Last => "last",
+        }
+    }
+
+    /// What a node does at this stage, as a clause for the log and for `health`.
+    #[must_use]
+    pub fn effect(self) -> &'static str {
+        match self {
+            Self::Ample => "puts are taken",
+            Self::Tight => "puts are taken, and caches give way",
+            Self::Short => "puts are refused; deletes and reads go on",
+            Self::Scarce => "puts and repairs are refused; deletes and reads go on",
+            Self::Last => "puts and repairs are refused; deletes and reads of this node's keys go on",
+        }
     }
 }
 

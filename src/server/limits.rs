@@ -79,9 +79,6 @@ pub(crate) const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 pub(crate) const DISK_RESERVE_BYTES: (u64, u64) = (64 << 20, 4 << 30);
 /// The default reserve is at most the disk's size divided by this number, so that a small disk is not all reserve.
 pub(crate) const DISK_RESERVE_PART: u64 = 4;
-/// By default a segment is at most the disk's size divided by this number. Compaction then has sealed segments to
-/// reclaim, and space in the reserve to rewrite one.
-pub(crate) const DISK_SEGMENT_PART: u64 = 16;
 /// Minimum and maximum of the part of the reserve that is allocated in advance: enough for many deletes, and to
 /// compact a segment.
 pub(crate) const SPARE_BYTES: (u64, u64) = (4 << 20, SEGMENT_BYTES);

@@ -6,6 +6,7 @@ use gtstore_node::{Isolation, RedisPorts};
 use gtstore_ports::redis::run::{Done, Job, JobId, Outcome, Replies};
 use gtstore_ports::redis::session::{ConnAction, Host, Options, Order, SentinelOptions, Sessions};
 use gtstore_protocol::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{
     Durability, Keyspace, KeyspaceSettings, Member, MemberState, Slot, Table, hash_slot,
@@ -102,6 +103,10 @@ impl Host for Nodes {
     }
     fn usage(&self, _: KeyspaceId) -> Option<(u64, u64)> {
         None
+    }
+
+    fn pressures(&self) -> (Pressure, Pressure) {
+        Default::default()
     }
 
     fn classes(&self) -> Classes {

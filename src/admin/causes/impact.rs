@@ -57,6 +57,7 @@ impl Impact {
         if !sealed.is_empty() {
             clauses.push(format!("writes are refused for {}", portion(table, &sealed)));
         }
+        clauses.extend(missed(table, diagnosis, &short));
         if any_refusal.is_empty() {
             clauses.extend(weakened(table, diagnosis, &short, &left));
         }
@@ -97,6 +98,25 @@ fn service(table: &Table, refused: &Shares, unwritable: &Shares) -> String {
     }
 }
 
+/// A clause on the strong keys whose majority depends on a node without room, because another owner is down. A read
+/// must first store such a key there if the node lacks it. `short` are the sectors that lack a copy.
+fn missed(table: &Table, diagnosis: &Diagnosis, short: &Shares) -> Option<String> {
+    let is_strong = |name: &str| table.keyspace(name).is_some_and(|(id, _)| id.is_strong());
+    let mut unwritable = diagnosis.best.unwritable.shares.keys();
+    let full = without_room(diagnosis);
+    (!full.is_empty() && unwritable.any(|name| short.contains_key(name) && is_strong(name))).then(|| {
+        format!(
+            "strong keys that are missing on {} can be read only while the reserve there lasts",
+            names(&full)
+        )
+    })
+}
+
+fn without_room(diagnosis: &Diagnosis) -> BTreeSet<NodeId> {
+    let full = diagnosis.findings.iter().filter(|finding| NO_PUTS.contains(&finding.kind));
+    full.filter_map(|finding| finding.node).collect()
+}
+
 /// Says for which side of a split the clause `service` holds, and how the other sides fare.
 fn on_each_side(table: &Table, service: &str, sides: &[Side], best: &Side) -> Vec<String> {
     fn refusals(side: &Side) -> [&Shares; 3] {
@@ -132,8 +152,7 @@ fn weakened(table: &Table, diagnosis: &Diagnosis, short: &Shares, left: &BTreeSe
             portion(table, stood_in)
         ));
     }
-    let full = diagnosis.findings.iter().filter(|finding| NO_PUTS.contains(&finding.kind));
-    let full: BTreeSet<NodeId> = full.filter_map(|finding| finding.node).collect();
+    let full = without_room(diagnosis);
     if !full.is_empty() {
         let (owned, _) = lacking(table, |node| !full.contains(&node));
         clauses.extend(

@@ -52,8 +52,11 @@ pub(super) fn memory((node, report): (NodeId, &SelfReport)) -> Option<Finding> {
         true => ("memory", "refuses puts, because it is out of memory"),
         false => ("memory_low", "is low on memory"),
     };
-    let text =
+    let mut text =
         format!("node {node} {state}: it uses {used} ({keys} for keys), and may use {max} of its {budget}");
+    if memory.pressure > Pressure::Short {
+        text += &format!("; {}", memory.pressure.effect());
+    }
     let advice = "A node that lacks memory: delete keys, give it more memory, or add a node. Deleted keys of eventual \
                   keyspaces free theirs after --reap-after. Reads and deletes go on.";
     let step = "Give the node more memory, add a node, or delete keys.";

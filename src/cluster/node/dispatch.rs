@@ -8,7 +8,7 @@ use super::io::{Input, Lane, Output};
 use super::peers::{RedisPorts, Told};
 use super::pending::{Event, Owner, RowId};
 use super::replica::PeerRead;
-use super::requests::{ReplyTo, TimeLimits, check_room};
+use super::requests::{ReplyTo, TimeLimits};
 use super::upkeep::{compare_lists, compare_roots, shared_sums};
 use super::{Node, Stage};
 use gtstore_engine::{DiskEvent, Loaded};
@@ -20,7 +20,7 @@ use gtstore_protocol::wire::client::{ClientReply, ClientRequest, Rejection, Requ
 use gtstore_protocol::wire::local::LocalRequest;
 use gtstore_protocol::wire::manager::NodeToManager;
 use gtstore_protocol::wire::peer::{
-    ClusterReply, CompareReply, PeerReply, PeerRequest, Proposal, ReapReply, Refusal, TimeLeft, Vote,
+    ClusterReply, CompareReply, PeerReply, PeerRequest, ReapReply, Refusal, TimeLeft, Vote,
 };
 
 impl Node {
@@ -240,12 +240,7 @@ impl Node {
                     let refusal = Vote::Refused(Refusal::Stale(self.env.base.view.epoch()));
                     self.env.base.reply(requester, PeerReply::Voted(vec![refusal.into(); proposals.len()]));
                 } else {
-                    let has_room = |it: &Proposal| {
-                        it.shards
-                            .first()
-                            .is_some_and(|led| check_room((it.keyspace, led.sector), &self.env).is_ok())
-                    };
-                    let is_spare = self.env.replica.engine.is_overdrawn() && proposals.iter().any(has_room);
+                    let is_spare = proposals.iter().any(|it| self.env.is_spare_for(it));
                     self.env.replica.vote_all(requester, &proposals, is_spare, &mut self.env.base);
                 }
             }
@@ -332,6 +327,9 @@ impl Node {
             PeerRequest::Usage { keyspace, share, read } => {
                 traffic.usage.note_share(keyspace, from, share);
                 read.into_iter().for_each(|(sector, tag)| replica.engine.touch((keyspace, sector), tag));
+            }
+            PeerRequest::CacheRoom { keyspace, room } => {
+                traffic.usage.note_room(keyspace, from, room, base.now.mono)
             }
             PeerRequest::FetchTable => self.send_table(requester, None),
             PeerRequest::FetchChanges { since } => self.send_table(requester, Some(since)),
@@ -566,6 +564,7 @@ fn is_request_traffic(input: &Input) -> bool {
                     | Request::Wait(_)
                     | Request::Tend { .. }
                     | Request::Usage { .. }
+                    | Request::CacheRoom { .. }
                     | Request::Forget { .. },
                 ..
             }

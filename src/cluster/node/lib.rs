@@ -49,8 +49,10 @@ mod probing;
 mod replica;
 mod requests;
 mod returning;
+mod room;
 mod routes;
 mod seals;
+mod space;
 mod status;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -227,6 +229,12 @@ impl Node {
     #[must_use]
     pub fn memory_pressure(&self) -> Pressure {
         self.env.replica.pressure()
+    }
+
+    /// How close the node's disk is to its end.
+    #[must_use]
+    pub fn disk_pressure(&self) -> Pressure {
+        self.env.replica.disk_figures().pressure
     }
 
     /// Applies the options that may change while the node runs: the limits on transfers and hints, and `leave_on_stop`.

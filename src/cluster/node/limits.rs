@@ -315,6 +315,16 @@ pub(crate) const BOUND_SLACK_PERCENT: u64 = 5;
 pub(crate) const BOUND_STEP_PERCENT: u64 = 1;
 /// How often a node checks which shards of a bounded keyspace it leads, and reports their bytes, in milliseconds.
 pub(crate) const BOUND_LOOK_MS: u64 = 250;
+/// How often a node works out how much room it has for its caches, in milliseconds.
+pub(crate) const CACHE_ROOM_LOOK_MS: u64 = 10;
+/// How long an owner's report of its room for a cache holds, in milliseconds. It is repeated every `BOUND_LOOK_MS`.
+pub(crate) const CACHE_ROOM_KEPT_MS: u64 = 4 * BOUND_LOOK_MS;
+/// The longest time for which a node has puts wait for the room of evicted keys, in milliseconds. That room comes back
+/// within seconds, unless something holds up reaping or compaction. Puts are then judged as if there were no cache.
+pub(crate) const CROWDED_MS_MAX: u64 = 15_000;
+/// For this long, and up to twice as long, caches go by the largest capacity that the disk has had, in milliseconds. A
+/// removed segment shows as free space only a moment later, and no key is to be evicted for it.
+pub(crate) const CAPACITY_KEPT_MS: u64 = 2000;
 /// Least time between two reports to a leader of the keys that were read in a bounded keyspace, in milliseconds.
 pub(crate) const READS_TOLD_EVERY_MS: u64 = 5;
 /// Keys that the eviction's clock hand passes in one turn, in a bounded keyspace: under a millisecond.

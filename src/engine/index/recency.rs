@@ -61,6 +61,20 @@ impl Engine {
         sectors.iter().filter_map(|sector| shelves.get(usize::from(sector.0))).map(|it| it.weight.bytes).sum()
     }
 
+    /// The key and byte counts of all shards of a keyspace together.
+    #[must_use]
+    pub fn whole_weight(&self, keyspace: KeyspaceId) -> Weight {
+        let mut sum = Weight::default();
+        for Weight { keys, bytes, page_bytes, .. } in
+            self.index.shelves.get(&keyspace).into_iter().flatten().map(|shelf| shelf.weight)
+        {
+            sum.keys += keys;
+            sum.bytes += bytes;
+            sum.page_bytes += page_bytes;
+        }
+        sum
+    }
+
     /// Whether the first sweep for expired values has finished since the engine was opened. Until then, the sizes of
     /// shards may still include values that had expired before it was opened.
     #[must_use]

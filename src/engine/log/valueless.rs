@@ -20,9 +20,11 @@ use crate::index::defragment::Cursor;
 use crate::index::outline::{Location, Outline};
 use crate::index::shelf::Shelf;
 use crate::limits::{
-    FORGOTTEN_BYTES_MIN, FORGOTTEN_MAX, KEYS_PER_FORGOTTEN, STORED_KEY_BYTES_MAX, TIDIED_KEYS_PER_TURN,
+    FORGOTTEN_BUDGET_PART, FORGOTTEN_BYTES_MIN, FORGOTTEN_MAX, KEYS_PER_FORGOTTEN, STORED_KEY_BYTES_MAX,
+    TIDIED_KEYS_PER_TURN,
 };
 use bytes::{Buf, BufMut};
+use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::Shard;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -46,6 +48,8 @@ pub(crate) struct ValuelessRecords {
     /// The number of records that mark a key as removed for good (forgotten), and their bytes.
     forgotten: u64,
     forgotten_bytes: u64,
+    /// By how much the node's memory budget lowers `FORGOTTEN_BYTES_MIN`.
+    lowered_bytes: u64,
     /// Set once the arena had no space for a key.
     pub(crate) is_full: bool,
 }
@@ -218,13 +222,18 @@ impl ValuelessRecords {
         })
     }
 
+    /// Has a small node tolerate fewer records that mark keys as removed for good, because each takes memory too.
+    pub(crate) fn set_budget(&mut self, budget: Budget) {
+        self.lowered_bytes = FORGOTTEN_BYTES_MIN.saturating_sub(budget.bytes / FORGOTTEN_BUDGET_PART);
+    }
+
     /// Whether the records that mark keys as removed for good call for compaction. Their number must exceed `times` the
     /// allowance for a node that stores `keys` keys. They must also be either very many, or larger than `garbage_bytes`
     /// in total.
     pub(crate) fn are_too_many(&self, keys: u64, times: u64, garbage_bytes: u64) -> bool {
         self.forgotten > keys * times / KEYS_PER_FORGOTTEN
             && (self.forgotten > FORGOTTEN_MAX
-                || self.forgotten_bytes > garbage_bytes.max(FORGOTTEN_BYTES_MIN))
+                || self.forgotten_bytes > garbage_bytes.max(FORGOTTEN_BYTES_MIN - self.lowered_bytes))
     }
 
     #[inline]

@@ -24,13 +24,17 @@ fn write_until(bench: &mut Bench, first: u64, is_done: fn(&Engine) -> bool) -> u
 }
 
 fn must_wait(engine: &Engine) -> bool {
-    engine.writable_bytes() == Some(0)
+    engine.write_allowance().is_some_and(|allowance| allowance.bytes == 0)
+}
+
+fn is_overdrawn(engine: &Engine) -> bool {
+    engine.write_allowance().is_some_and(|allowance| allowance.is_overdrawn)
 }
 
 #[test]
 fn writes_stop_at_the_floor_although_the_disk_has_not_reported_them_yet() {
     let mut bench = bench_with_free(3 * RESERVE_BYTES);
-    assert_eq!(bench.engine.writable_bytes(), None);
+    assert_eq!(bench.engine.write_allowance(), None);
     let written = write_until(&mut bench, 1, must_wait) * VALUE_BYTES as u64;
     assert!(written.abs_diff(3 * RESERVE_BYTES - RESERVE_BYTES / 4 * 3) < VALUE_BYTES as u64, "{written}");
 }
@@ -39,14 +43,14 @@ fn writes_stop_at_the_floor_although_the_disk_has_not_reported_them_yet() {
 fn below_the_floor_the_allowance_is_renewed_once_compaction_has_seen_the_writes() {
     let mut bench = bench_with_free(RESERVE_BYTES / 2);
     assert_eq!(write_until(&mut bench, 1, must_wait), 2);
-    assert!(!bench.engine.is_overdrawn());
-    assert_eq!(write_until(&mut bench, 10, Engine::is_overdrawn), 2);
+    assert!(!is_overdrawn(&bench.engine));
+    assert_eq!(write_until(&mut bench, 10, is_overdrawn), 2);
     bench.turn_before_sync();
     bench.turn_before_sync();
     assert!(must_wait(&bench.engine));
     bench.sync();
     bench.turn();
-    assert!(!must_wait(&bench.engine) && !bench.engine.is_overdrawn());
+    assert!(!must_wait(&bench.engine) && !is_overdrawn(&bench.engine));
 }
 
 /// Fills eight segments, of which a fifth is garbage, and uses up the allowance of a disk below the floor.

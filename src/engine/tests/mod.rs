@@ -355,8 +355,10 @@ fn garbage_goes_before_the_disk_is_full_and_what_is_needed_is_not_copied_for_eve
     };
     bench.turns(50);
     assert!(excess(&bench) > 120, "a quarter is garbage, which is little while there is room");
-    bench.engine.on_disk(DiskEvent::Free(39_000));
-    bench.turns(300);
+    for _ in 0..300 {
+        bench.engine.on_disk(DiskEvent::Free(39_000));
+        bench.turn();
+    }
     assert!(excess(&bench) < 110, "{} percent", excess(&bench));
     let written = bench.engine.log.end();
     bench.turns(100);
@@ -415,9 +417,9 @@ fn compaction_reads_only_the_parts_of_a_segment_that_have_live_records() {
 fn a_scan_that_fails_is_not_tried_again_at_once_however_little_room_is_left() {
     let settings = EngineSettings { segment_bytes: 20_000, scrub_bytes_per_second: 0, ..settings() };
     let mut bench = Bench::open_with(SimDisk::default(), settings);
-    bench.engine.on_disk(DiskEvent::Free(39_000));
     bench.failed = Some(0);
     for seq in 0..100 {
+        bench.engine.on_disk(DiskEvent::Free(39_000));
         bench.merge(SHARD, &format!("key{}", seq % 30), seq + 1, value(1000));
         if seq % 10 == 0 {
             bench.turn();

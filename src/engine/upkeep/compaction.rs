@@ -12,7 +12,7 @@
 //! horizon](super::past) are emptied.
 //!
 //! Client writes wait for the same syncs, so each stretch is followed by a pause proportional to its sync time. The
-//! pause ends early if clients write more or the disk is nearly full. On a nearly full disk the size limit also
+//! pause ends early if clients write more or room is short. On a nearly full disk the size limit also
 //! drops to just above the live bytes, and writes [wait for compaction](super::headroom).
 //!
 //! [`salvage`](super::salvage) handles damaged segments. No file changes while damage found by recovery is
@@ -27,7 +27,7 @@ use crate::log::reads::Purpose;
 use crate::log::record::{MergeRecord, Record};
 use crate::log::scan::records_in;
 use crate::log::segments::SizeLimit;
-use crate::{DiskEvent, Engine, FileName, Intent, ReadFault, Stretch, Ticket};
+use crate::{Engine, FileName, Intent, ReadFault, Stretch, Ticket};
 use bytes::Bytes;
 use gtstore_protocol::limits::PREFETCHED_KEYS;
 use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
@@ -74,10 +74,6 @@ pub(crate) struct Compaction {
     /// The next byte range of the segment, to be read after the pause.
     ahead: Option<Stretch>,
     pause: Pause,
-    /// Free bytes on the disk, as last reported.
-    free: Option<u64>,
-    /// Whether a write has failed for lack of space and is still waiting. This overrides `free`.
-    is_full: bool,
     /// How close the node is to its memory budget.
     pressure: Pressure,
 }
@@ -100,22 +96,6 @@ impl Compaction {
     /// Whether too many rewritten records are waiting for the disk.
     pub(crate) fn is_behind(&self) -> bool {
         self.moves.len() >= MOVES_MAX
-    }
-
-    /// Whether at least `bytes` are free on the disk. True if unknown.
-    pub(crate) fn has_free(&self, bytes: u64) -> bool {
-        if self.is_full { bytes == 0 } else { self.free.is_none_or(|free| free >= bytes) }
-    }
-
-    /// Whether the disk has space for `live` bytes, plus a quarter for concurrent writes.
-    pub(crate) fn has_room_for(&self, live: u64) -> bool {
-        self.has_free(live.saturating_mul(5) / 4)
-    }
-
-    /// The free bytes on the disk, as last reported.
-    #[inline]
-    pub(super) fn free(&self) -> Option<u64> {
-        self.free
     }
 
     /// The time of the last turn.
@@ -174,7 +154,8 @@ impl Engine {
     }
 
     /// The size of the segment that is being compacted.
-    pub(super) fn bytes_to_remove(&self) -> u64 {
+    #[must_use]
+    pub fn bytes_to_remove(&self) -> u64 {
         let (Phase::Scanning { segment } | Phase::Scanned { segment, .. }) = self.compaction.phase else {
             return 0;
         };
@@ -235,13 +216,12 @@ impl Engine {
 
     /// Whether the disk is nearly full, so that compaction must start early.
     fn is_tight(&self) -> bool {
-        !self.compaction.has_free(self.tight_bytes())
+        self.has_reached(Pressure::Tight)
     }
 
-    /// The free bytes below which the disk counts as nearly full.
-    #[inline]
-    pub(super) fn tight_bytes(&self) -> u64 {
-        self.settings.reserve_bytes.max(self.settings.segment_bytes).saturating_mul(2)
+    /// Whether writes may soon be waiting for the disk space or the memory that compaction frees.
+    fn is_urgent(&self) -> bool {
+        self.is_tight() || self.compaction.pressure > Pressure::Ample && self.has_too_many_forgotten(1)
     }
 
     /// The segment to compact next, if there is too much garbage or too many records that mark keys as removed.
@@ -255,8 +235,7 @@ impl Engine {
         let durable = self.log.watermark();
         let may = if self.is_tight() {
             // The reserve of a large disk is smaller than the garbage that even the tight limit allows.
-            let percent =
-                if self.compaction.has_free(self.floor_bytes()) { SPACE_PERCENT_TIGHT } else { 100 };
+            let percent = if self.has_reached(Pressure::Scarce) { 100 } else { SPACE_PERCENT_TIGHT };
             SizeLimit { percent, spare_bytes: 0 }
         } else {
             let usual = SizeLimit { percent: SPACE_PERCENT_MAX, spare_bytes: self.settings.garbage_bytes };
@@ -307,7 +286,7 @@ impl Engine {
 
     fn begin_compaction(&mut self, segment: u64) {
         let Some(found) = self.segments.get(segment) else { return };
-        if found.live > 0 && !self.compaction.has_room_for(found.live) {
+        if found.live > 0 && !self.can_rewrite(found.live) {
             // No space to rewrite the live records. Segments without any are picked first anyway.
             return;
         }
@@ -327,12 +306,12 @@ impl Engine {
             && self.is_durable(ticket, Durability::Sync)
         {
             let took_us = now.micros_since(since).min(RETRY_MS * 1000);
-            let rest_us = if self.is_tight() { 0 } else { took_us * REST_TIMES };
+            let rest_us = if self.is_urgent() { 0 } else { took_us * REST_TIMES };
             self.compaction.pause = Pause::Resting { until: now.after_us(rest_us), end };
         }
         let is_over = match self.compaction.pause {
             Pause::Over => true,
-            Pause::Syncing { end, .. } => self.log.end() >= end || self.is_tight(),
+            Pause::Syncing { end, .. } => self.log.end() >= end || self.is_urgent(),
             Pause::Resting { until, end } => now >= until || self.log.end() >= end,
         };
         // Rewritten records stay in memory until they are written, and count toward the limit on unwritten log bytes.
@@ -507,18 +486,6 @@ impl Engine {
             });
             self.account(Some(&before), &after);
             self.index.install(moved.shard, &moved.key, Some(&before), &after);
-        }
-    }
-
-    /// Records the free disk space.
-    pub(crate) fn note_space(&mut self, event: DiskEvent) {
-        match event {
-            DiskEvent::Free(bytes) => {
-                (self.compaction.free, self.headroom.measured_at) =
-                    (Some(bytes), self.log.written_position());
-            }
-            DiskEvent::Full | DiskEvent::Room => self.compaction.is_full = event == DiskEvent::Full,
-            DiskEvent::Written(_) | DiskEvent::Synced(_) | DiskEvent::Size(_) => {}
         }
     }
 

@@ -1,19 +1,20 @@
-//! Holds writes back on a nearly full disk, so that they do not take the space that compaction needs.
+//! Knows what is free on the disk, and how much of it writes may take before compaction has had its turn.
 //!
 //! A pop frees space only once its segment is compacted, and first writes as much as it removes. If such writes used up
 //! the disk, compaction could not rewrite a segment, and so could never remove one.
 //!
 //! ```text
-//! ample --the free space, less what compaction will rewrite, is below the floor--> short: writes get an allowance
-//!   ^                                                                                |  ^
-//!   '--compaction has removed enough-------------------------------------------------'  '--it has found nothing to do
+//! enough --the disk reaches the stage `Scarce`--> writes get an allowance
+//!   ^                                               |  ^
+//!   '--compaction has removed enough----------------'  '--it has found nothing to do
 //! ```
-//! The floor is three quarters of the reserve. The allowance is renewed whenever compaction has nothing to do, because
-//! a disk that is full of live data can be emptied only by more deletes. A compaction of many segments does not stop
-//! writes either, because they get half of what each segment frees.
+//! The allowance is renewed whenever compaction has nothing to do, because a disk that is full of live data can be
+//! emptied only by more deletes. A compaction of many segments does not stop writes either, because they get half of
+//! what each segment frees.
 
-use crate::Engine;
 use crate::log::record::Record;
+use crate::{DiskEvent, Engine, Reserve};
+use gtstore_protocol::memory::Pressure;
 
 /// The allowance is the free space divided by this number. Compaction leaves a fifth of that space to other writes.
 const ALLOWANCE_PART: u64 = 16;
@@ -23,11 +24,24 @@ const ALLOWANCE_BYTES_MIN: u64 = 64 << 10;
 /// leaves this node's copy behind.
 const OVERDRAWN_ALLOWANCES: u64 = 3;
 
-/// The log positions from which the use of the disk is counted.
+/// What writes may add to a nearly full disk before compaction has had its turn.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Allowance {
+    /// The bytes that the writes of this node's clients may still add.
+    pub bytes: u64,
+    /// Whether writes have gone so far beyond that, that even those of other leaders must wait.
+    pub is_overdrawn: bool,
+}
+
+/// The disk's last report, and the log positions from which its use is counted.
 #[derive(Debug, Default)]
 pub(crate) struct Headroom {
-    /// The end of what was written when the free space was last reported.
-    pub(super) measured_at: u64,
+    /// The free bytes in the last report; `None` if the disk's size is unknown.
+    reported: Option<u64>,
+    /// Whether a write has failed for lack of space and is still waiting. This overrides `reported`.
+    is_full: bool,
+    /// The end of what was written at the last report.
+    measured_at: u64,
     /// Where the allowance begins. The records that compaction rewrites move it forward, so that they do not use it.
     pub(super) allowed_from: u64,
     /// The bytes that the compaction under way will free.
@@ -35,42 +49,76 @@ pub(crate) struct Headroom {
 }
 
 impl Engine {
-    /// The bytes that writes may add before they must wait for compaction; `None` unless the disk is nearly full.
+    /// The lines between the disk's stages of pressure.
     #[inline]
     #[must_use]
-    pub fn writable_bytes(&self) -> Option<u64> {
-        let free = self.free_ahead().filter(|&free| free < self.tight_bytes())?;
-        Some(self.above_floor(free).max(self.allowance(free).saturating_sub(self.allowance_used())))
+    pub fn reserve(&self) -> Reserve {
+        Reserve { bytes: self.settings.reserve_bytes, segment_bytes: self.settings.segment_bytes }
     }
 
-    /// Whether writes have gone so far beyond [`writable_bytes`](Self::writable_bytes) that even those of other leaders
-    /// must wait for compaction.
+    /// The free bytes that neither the waiting records nor the compaction under way will take; `None` if the disk's
+    /// size is unknown. Every decision on disk space goes by this figure.
     #[inline]
     #[must_use]
-    pub fn is_overdrawn(&self) -> bool {
-        self.free_ahead().filter(|&free| free < self.tight_bytes()).is_some_and(|free| {
-            self.above_floor(free) == 0 && self.allowance_used() > OVERDRAWN_ALLOWANCES * self.allowance(free)
+    pub fn free_bytes(&self) -> Option<u64> {
+        let Headroom { reported, measured_at, .. } = self.headroom;
+        let claimed = || self.log.end().saturating_sub(measured_at) + self.bytes_to_rewrite();
+        reported.map(|free| free.saturating_sub(claimed()))
+    }
+
+    /// Whether a write has failed for lack of space, and holds up all writes behind it.
+    #[inline]
+    #[must_use]
+    pub fn is_disk_full(&self) -> bool {
+        self.headroom.is_full
+    }
+
+    /// The bytes that the log has and could still take; `None` if the disk's size is unknown. It is too low from the
+    /// removal of a segment until the disk's next report.
+    #[must_use]
+    pub fn capacity_bytes(&self) -> Option<u64> {
+        self.free_bytes().map(|free| free.saturating_add(self.bytes_to_rewrite() + self.log_bytes().0))
+    }
+
+    /// What writes may add before they must wait for compaction; `None` while the disk has ample space.
+    #[inline]
+    #[must_use]
+    pub fn write_allowance(&self) -> Option<Allowance> {
+        let free = self.free_bytes().filter(|&free| free < self.reserve().line(Pressure::Tight))?;
+        let above_floor = free.saturating_sub(self.reserve().line(Pressure::Scarce));
+        let granted = (free.min(self.settings.reserve_bytes) / ALLOWANCE_PART).max(ALLOWANCE_BYTES_MIN);
+        let used = self.log.end().saturating_sub(self.headroom.allowed_from);
+        Some(Allowance {
+            bytes: above_floor.max(granted.saturating_sub(used)),
+            is_overdrawn: above_floor == 0 && used > OVERDRAWN_ALLOWANCES * granted,
         })
     }
 
-    /// The free bytes that neither waiting records nor the compaction under way will take; `None` if the disk's size is
-    /// unknown.
-    #[must_use]
-    pub fn unclaimed_bytes(&self) -> Option<u64> {
-        self.free_ahead().map(|free| free.saturating_sub(self.bytes_to_rewrite()))
+    /// Whether at least `bytes` are free on the disk. True if unknown.
+    pub(crate) fn has_free(&self, bytes: u64) -> bool {
+        if self.is_disk_full() { bytes == 0 } else { self.free_bytes().is_none_or(|free| free >= bytes) }
     }
 
-    /// The free bytes once the compaction under way has removed its segment; `None` if the disk's size is unknown.
-    #[must_use]
-    pub fn free_after_compaction(&self) -> Option<u64> {
-        self.unclaimed_bytes().map(|free| free.saturating_add(self.bytes_to_remove()))
+    /// Whether the disk is at this stage of pressure, or beyond.
+    pub(super) fn has_reached(&self, stage: Pressure) -> bool {
+        !self.has_free(self.reserve().line(stage))
     }
 
-    /// The free bytes on the disk once the whole log is written.
-    #[inline]
-    fn free_ahead(&self) -> Option<u64> {
-        let unmeasured = self.log.end().saturating_sub(self.headroom.measured_at);
-        self.compaction.free().map(|free| free.saturating_sub(unmeasured))
+    /// Whether the disk has space to rewrite `live` bytes, plus a quarter for concurrent writes.
+    pub(super) fn can_rewrite(&self, live: u64) -> bool {
+        self.has_free(live.saturating_mul(5) / 4)
+    }
+
+    /// Takes the disk's reports on its space.
+    pub(crate) fn note_space(&mut self, event: DiskEvent) {
+        match event {
+            DiskEvent::Free(bytes) => {
+                (self.headroom.reported, self.headroom.measured_at) =
+                    (Some(bytes), self.log.written_position());
+            }
+            DiskEvent::Full | DiskEvent::Room => self.headroom.is_full = event == DiskEvent::Full,
+            DiskEvent::Written(_) | DiskEvent::Synced(_) | DiskEvent::Size(_) => {}
+        }
     }
 
     /// Gives writes half of the bytes that compaction has just freed, up to a whole allowance.
@@ -82,32 +130,15 @@ impl Engine {
     /// Renews the allowance if the disk has space, or if compaction `is_idle`: it has just found that it can free
     /// nothing now.
     pub(super) fn renew_allowance(&mut self, is_idle: bool) {
-        if self.free_ahead().is_none_or(|free| self.above_floor(free) > 0) {
+        if self.free_bytes().is_none_or(|free| free > self.reserve().line(Pressure::Scarce)) {
             self.headroom.allowed_from = self.log.end();
         } else if is_idle {
             // Compaction sees only synced segments, so it may yet find work in what is behind the watermark.
             let watermark = self.log.watermark();
             self.headroom.allowed_from = self.headroom.allowed_from.max(watermark);
-            if self.writable_bytes() == Some(0) && self.compaction.has_free(1) {
+            if self.write_allowance().is_some_and(|it| it.bytes == 0) && self.has_free(1) {
                 self.append(&Record::Batch { watermark }, true);
             }
         }
-    }
-
-    /// The free bytes that writes leave to compaction while it has work.
-    pub(super) fn floor_bytes(&self) -> u64 {
-        self.settings.reserve_bytes / 4 * 3
-    }
-
-    fn above_floor(&self, free: u64) -> u64 {
-        free.saturating_sub(self.floor_bytes() + self.bytes_to_rewrite())
-    }
-
-    fn allowance(&self, free: u64) -> u64 {
-        (free.min(self.settings.reserve_bytes) / ALLOWANCE_PART).max(ALLOWANCE_BYTES_MIN)
-    }
-
-    fn allowance_used(&self) -> u64 {
-        self.log.end().saturating_sub(self.headroom.allowed_from)
     }
 }

@@ -118,7 +118,7 @@ impl Engine {
         } else if oldest.damaged && oldest.live > 0 {
             Some(PurgeObstacle::Damaged(FileName::Segment(start)))
         } else {
-            (!self.compaction.has_room_for(oldest.live)).then_some(PurgeObstacle::NoRoom)
+            (!self.can_rewrite(oldest.live)).then_some(PurgeObstacle::NoRoom)
         }
     }
 

@@ -167,7 +167,7 @@ impl Engine {
             Ok(_) | Err(_) => Err(ReadFault::Damaged),
         });
         let live = self.segments.get(stretch.segment).map_or(0, |segment| segment.live);
-        let has_room = self.compaction.has_room_for(live);
+        let has_room = self.can_rewrite(live);
         match record {
             Ok(merge) if has_room => self.rewrite_merge(stretch.position, merge),
             // The next pass retries.

@@ -341,6 +341,8 @@ impl Text {
         }
         let help = "Free disk space below which puts are refused.";
         self.one("gtstore_disk_reserve_bytes", help, disk.reserve);
+        let help = "0 with ample disk space, 1 when it is tight, and from 2 to 4 while puts are refused.";
+        self.one("gtstore_disk_pressure", help, disk.pressure as u8);
     }
 
     /// The diagnosis of the cluster, which `gtstore health` shows too.

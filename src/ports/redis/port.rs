@@ -6,6 +6,7 @@ use super::settle::{Returned, Settler};
 use crate::limits::REDIS_REPLACED_KEYS_MIN;
 use gtstore_node::limits::LAPSE_MS;
 use gtstore_node::{Isolation, Lapses, Node, RedisPorts};
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
@@ -219,6 +220,10 @@ impl Host for NodeHost<'_> {
 
     fn usage(&self, keyspace: KeyspaceId) -> Option<(u64, u64)> {
         self.0.usage(keyspace)
+    }
+
+    fn pressures(&self) -> (Pressure, Pressure) {
+        (self.0.memory_pressure(), self.0.disk_pressure())
     }
 
     fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>> {

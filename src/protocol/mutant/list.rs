@@ -586,6 +586,13 @@ mutants! {
     /// An owner at the highest stage of memory pressure refuses every write of a value, even to a key that it already
     /// holds. A pop such as LPOP, which would shrink a collection, then fails too.
     RefusePopsWithoutMemory,
+    /// An owner that is short of room goes on storing new values although the others are a majority without it. Its
+    /// reserve is then gone when a failover needs it.
+    VoteWhenSpare,
+    /// An owner that is short of room takes a register that a new leader writes again for new data, and refuses it.
+    RefuseRewrites,
+    /// A keyspace evicts only for its own bound, and not when an owner runs out of memory or disk space.
+    EvictByBoundAlone,
     /// A node restored from a snapshot uses the snapshot's outdated routing table to decide that it has caught up with
     /// a peer.
     CatchUpUnderOldTable,

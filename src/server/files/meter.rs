@@ -13,7 +13,8 @@
 use super::spare::Spare;
 use crate::limits::{SPARE_BYTES, START_SPARE_BYTES};
 use crate::log_thread::{Gauge, Reading};
-use gtstore_engine::FileName;
+use gtstore_engine::{FileName, Reserve};
+use gtstore_protocol::memory::Pressure;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -68,11 +69,12 @@ pub(super) fn file_system(path: &Path) -> io::Result<Option<Reading>> {
 impl Meter {
     /// Adopts the spare files that are there. It makes none before the first reading.
     pub(super) fn new(directory: &Path, quota: Option<u64>, reserve_bytes: u64) -> Self {
+        let reserve = Reserve { bytes: reserve_bytes, segment_bytes: 0 };
         Self {
             directory: directory.to_owned(),
             quota,
             spare: Spare::at(directory.join(SPARE_FILE)),
-            spare_bytes_max: (reserve_bytes / 2).min(SPARE_BYTES.1),
+            spare_bytes_max: reserve.line(Pressure::Last).min(SPARE_BYTES.1),
             start_spare: Spare::at(directory.join(START_SPARE_FILE)),
             is_short: false,
             count: Count { bytes: 0, written_bytes: 0, next_at: Instant::now() },
@@ -161,9 +163,9 @@ impl Gauge for Meter {
         Ok(Some(Reading { free: disk.free.min(free), size: disk.size.min(size) }))
     }
 
-    fn make_room(&mut self) {
-        self.spare.release();
+    fn make_room(&mut self) -> bool {
         self.is_short = self.spare_bytes_max > 0;
+        self.spare.release()
     }
 
     fn allocates(&self) -> bool {

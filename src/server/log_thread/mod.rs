@@ -41,8 +41,9 @@ pub(crate) trait Gauge: Send {
     /// Any I/O error.
     fn read(&mut self, written_bytes: u64, is_full: bool) -> io::Result<Option<Reading>>;
 
-    /// Releases the reserved disk space. It is called after a write has found the disk full.
-    fn make_room(&mut self);
+    /// Releases the reserved disk space. It is called after a write has found the disk full. Returns whether
+    /// there was any.
+    fn make_room(&mut self) -> bool;
 
     /// Whether the next reading may take all free space for a moment, so that writes must wait for it.
     fn allocates(&self) -> bool;

@@ -36,6 +36,8 @@ pub(super) struct LogState<D> {
     /// The segment last appended to. Starting another one blocks on the disk.
     segment: Option<u64>,
     pub(super) state: DiskState,
+    /// The error that has stopped the writes.
+    cause: Option<io::Error>,
     /// Bytes written since the last sync plan.
     unsynced_bytes: usize,
     /// Bytes written in all.
@@ -50,7 +52,10 @@ pub(super) struct LogState<D> {
 pub(super) enum DiskState {
     /// Writes succeed.
     Open,
-    /// The disk is full: the request at the head of the queue did not fit.
+    /// The request at the head of the queue did not fit. The event loop is not told, because the space that was set
+    /// aside may be enough. It would refuse deletes and pops meanwhile.
+    Stopped,
+    /// The request does not fit although nothing is set aside any more, and the event loop has been told.
     Full,
     /// The disk has failed: nothing may be written or synced any more.
     Failed,
@@ -106,6 +111,7 @@ impl<D: Disk> LogState<D> {
             writer: LogWriter::default(),
             segment: None,
             state: DiskState::Open,
+            cause: None,
             unsynced_bytes: 0,
             written_bytes: 0,
             told: (Ticket::default(), Ticket::default()),
@@ -125,11 +131,8 @@ impl<D: Disk> LogState<D> {
                 Ok(()) => self.written(&request),
                 Err(error) if is_full(&error) => {
                     shared.inbox().queue.push_front(request);
-                    if std::mem::replace(&mut self.state, DiskState::Full) == DiskState::Open {
-                        log::warn!(
-                            "the disk is full, or no file can be opened: {error}; what is to be written waits"
-                        );
-                        self.send(DiskEvent::Full);
+                    if self.state != DiskState::Full {
+                        (self.state, self.cause) = (DiskState::Stopped, Some(error));
                     }
                     return Ok(());
                 }
@@ -143,12 +146,21 @@ impl<D: Disk> LogState<D> {
         Ok(())
     }
 
+    /// Tells the event loop that the disk is full, if writes have stopped.
+    pub(super) fn tell_full(&mut self) {
+        if let (DiskState::Stopped, Some(error)) = (self.state, self.cause.take()) {
+            log::warn!("the disk is full, or no file can be opened: {error}; what is to be written waits");
+            self.state = DiskState::Full;
+            self.send(DiskEvent::Full);
+        }
+    }
+
     /// The next request, if it may be carried out now.
     fn next(&self, shared: &Shared<D>, at_once: Option<usize>) -> Option<DiskRequest> {
         let may_wait = at_once.is_none();
         let is_held_up = match self.state {
             DiskState::Open => false,
-            DiskState::Full => !may_wait,
+            DiskState::Stopped | DiskState::Full => !may_wait,
             DiskState::Failed => true,
         };
         let mut inbox = shared.inbox();

@@ -18,6 +18,7 @@ struct Inner {
     /// Syncs block while a test holds this lock.
     sync_gate: Mutex<()>,
     /// Errors to inject. A failing write stores half of its bytes.
+    has_spare: Mutex<bool>,
     write_error: Mutex<Option<ErrorKind>>,
     sync_error: Mutex<Option<ErrorKind>>,
     /// What the segment holds.
@@ -69,8 +70,13 @@ impl Gauge for Fake {
     fn read(&mut self, _: u64, _: bool) -> io::Result<Option<Reading>> {
         Ok(Some(Reading { free: *self.0.free.lock().unwrap(), size: 2_000_000 }))
     }
-    fn make_room(&mut self) {
+    fn make_room(&mut self) -> bool {
         self.note("make room");
+        let has_spare = std::mem::take(&mut *self.0.has_spare.lock().unwrap());
+        if has_spare {
+            self.fail_writes(None);
+        }
+        has_spare
     }
     fn allocates(&self) -> bool {
         false
@@ -244,6 +250,18 @@ fn a_full_disk_is_waited_out_with_nothing_lost_doubled_or_reordered() {
     let records: Vec<u8> = (1..=41).flat_map(record).collect();
     assert_eq!(content[content.len() - records.len()..], records);
     assert_eq!(content.len() - records.len(), 24, "beside the segment's header there is nothing");
+    bench.log.finish().unwrap();
+}
+
+#[test]
+fn a_disk_is_not_full_while_the_space_that_was_set_aside_is_enough() {
+    let mut bench = Bench::new();
+    *bench.fake.0.has_spare.lock().unwrap() = true;
+    bench.fake.fail_writes(Some(ErrorKind::StorageFull));
+    bench.log.submit(append(1, false)).unwrap();
+    bench.log.submit(append(2, true)).unwrap();
+    bench.wait_for(DiskEvent::Synced(Ticket(2)));
+    assert!(!bench.events.contains(&DiskEvent::Full), "{:?}", bench.events);
     bench.log.finish().unwrap();
 }
 

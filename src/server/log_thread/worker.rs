@@ -102,7 +102,7 @@ impl<D: Disk> Worker<D> {
                     if let Ok(mut syncs) = self.shared.syncs.lock() {
                         syncs.note(u64::try_from(took_us).unwrap_or(u64::MAX));
                     }
-                    let mut log = self.log()?;
+                    let mut log = lock(&self.shared)?;
                     log.writer.synced_to(&plan);
                     let has_news = log.tell();
                     drop(log);
@@ -126,18 +126,20 @@ impl<D: Disk> Worker<D> {
         if self.is_full { RETRY_EVERY } else { SYNC_EVERY.saturating_sub(self.synced_at.elapsed()) }
     }
 
-    fn log(&self) -> io::Result<MutexGuard<'_, LogState<D>>> {
-        self.shared.log.lock().map_err(|_| io::Error::other("the loop has panicked"))
-    }
-
     /// Writes everything queued. Returns a sync plan if a sync is due.
     fn write(&mut self, closing: bool) -> io::Result<Option<(SyncPlan, SyncJob)>> {
         let is_time = closing || self.synced_at.elapsed() >= SYNC_EVERY;
         let mut planned = None;
+        let shared = Arc::clone(&self.shared);
         for _ in 0..ROUNDS_MAX {
-            let mut log = self.log()?;
+            let mut log = lock(&shared)?;
             let before = log.state;
-            log.write_queued(&self.shared, None)?;
+            log.write_queued(&shared, None)?;
+            if log.state == DiskState::Stopped && self.gauge.as_mut().is_some_and(|gauge| gauge.make_room()) {
+                self.looked_at = None;
+                log.write_queued(&shared, None)?;
+            }
+            log.tell_full();
             let (after, written_bytes) = (log.state, log.written_bytes);
             let has_news = log.tell() || before != after;
             if planned.is_none() && (is_time || log.is_sync_due()) {
@@ -197,4 +199,8 @@ impl<D: Disk> Worker<D> {
             log::error!("the loop cannot be woken: {error}");
         }
     }
+}
+
+fn lock<D>(shared: &Shared<D>) -> io::Result<MutexGuard<'_, LogState<D>>> {
+    shared.log.lock().map_err(|_| io::Error::other("the loop has panicked"))
 }

@@ -159,7 +159,7 @@ table! {
     SEGMENT_BYTES = node("segment-bytes", Size(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX),
         "the size of each file of the node's data log. Each node uses up to a quarter less, so that the nodes do not \
          all start a new file at once")
-        .told("64MiB, less on a disk below 1GiB").hidden();
+        .told("64MiB, less on a disk below 25GiB").hidden();
     SCRUB_BYTES_PER_SECOND = node("scrub-bytes-per-second", ANY_SIZE,
         "how many bytes per second the node reads to check its finished log files for corruption; 0 turns the check \
          off")

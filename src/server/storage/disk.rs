@@ -1,9 +1,8 @@
 //! The options that say how a storage node uses its disk, and their defaults for a disk of a given size.
 
-use crate::limits::{
-    DISK_RESERVE_BYTES, DISK_RESERVE_PART, DISK_SEGMENT_PART, SEGMENT_BYTES, SEGMENT_BYTES_MIN,
-};
+use crate::limits::{DISK_RESERVE_BYTES, DISK_RESERVE_PART, SEGMENT_BYTES, SEGMENT_BYTES_MIN};
 use crate::settings::{Values, table};
+use gtstore_engine::Reserve;
 
 /// The options as given; `None` for the default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -30,7 +29,8 @@ impl DiskOptions {
         let size = total_bytes.into_iter().chain(self.quota_bytes).min();
         let (least, most) = DISK_RESERVE_BYTES;
         let reserve = |size: u64| (size / 100).clamp(least, most).min(size / DISK_RESERVE_PART);
-        let segment = |size: u64| (size / DISK_SEGMENT_PART).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES);
+        let segment =
+            |size: u64| Reserve::segment_bytes_for(reserve(size)).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES);
         (
             size.map_or(0, |size| self.reserve_bytes.unwrap_or(reserve(size))),
             self.segment_bytes.or(size.map(segment)).unwrap_or(SEGMENT_BYTES),
@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn the_reserve_and_the_segments_fit_the_disk() {
         let usual = DiskOptions::default();
-        for (disk, reserve, segment) in [(64, 16, 4), (1024, 64, 64), (10_000, 100, 64), (1 << 20, 4096, 64)]
+        for (disk, reserve, segment) in [(64, 16, 4), (1024, 64, 16), (10_000, 100, 25), (1 << 20, 4096, 64)]
         {
             assert_eq!(usual.sizes(Some(disk * MIB)), (reserve * MIB, segment * MIB), "{disk} MiB");
         }

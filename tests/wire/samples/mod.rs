@@ -207,6 +207,7 @@ family!(PeerRequest {
     Down,
     AskClusterTime,
     Usage,
+    CacheRoom,
     Poll,
     AskSums,
     Compare,

@@ -4,8 +4,8 @@ use super::*;
 use gtstore_protocol::types::{Ballot, Instant, Term};
 use gtstore_protocol::wire::peer::Notify;
 use gtstore_protocol::wire::peer::{
-    Accepted, CopyPage, Entry, Envelope, Frame, FrameWriter, KeyCopy, Led, Motion, Position, Proposal,
-    Report, Scan, Share, Vote, Voting,
+    Accepted, CacheRoom, CopyPage, Entry, Envelope, Frame, FrameWriter, KeyCopy, Led, Motion, Position,
+    Proposal, Report, Scan, Share, Vote, Voting,
 };
 
 fn relics() -> Vec<(Place, Vec<ReapCandidate>)> {
@@ -157,6 +157,13 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
                 keyspace: KeyspaceId(92),
                 share: Share { sectors: 93, bytes: 94, evicted: 95 },
                 read: vec![(SectorId(96), 97)],
+            },
+        ),
+        (
+            "",
+            PeerRequest::CacheRoom {
+                keyspace: KeyspaceId(98),
+                room: CacheRoom { bytes_max: 99, is_crowded: true },
             },
         ),
         ("", PeerRequest::AskSums(vec![place().keyspace])),

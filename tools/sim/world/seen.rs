@@ -280,6 +280,7 @@ impl World {
             | PeerRequest::ConfirmArrival(_)
             | PeerRequest::OfferCopies { .. }
             | PeerRequest::Usage { .. }
+            | PeerRequest::CacheRoom { .. }
             | PeerRequest::AskTime(_) => {}
         }
     }

@@ -80,7 +80,7 @@ impl Peers {
             // that long, because nothing else would show in the meantime that it has died.
             peer.watched_until = now.after_ms(FEED_WAIT_MS.into());
         }
-        let has_no_reply = matches!(message, PeerRequest::Usage { .. });
+        let has_no_reply = matches!(message, PeerRequest::Usage { .. } | PeerRequest::CacheRoom { .. });
         if peer.tie == Tie::Distant && (peer.line == Line::Closed || !has_no_reply) {
             peer.call(*to, now, &mut base.out);
             self.schedule.check_soon(now);

@@ -1,4 +1,4 @@
-//! Decides from readings of the node's memory how large the cache may be, and what is refused. `space.rs` refuses it.
+//! Decides from readings of the node's memory how large the cache may be, and which stage of pressure holds.
 //!
 //! Two measures count, as shares of the budget less [`MEMORY_RESERVE_BYTES`]. *Used* memory is what the node needs
 //! besides its cache: what the engine and the connections count, and an estimate of the rest. *Resident* memory is what
@@ -12,6 +12,7 @@ use crate::limits::{
     MEMORY_HYSTERESIS_PERCENT, MEMORY_MARGIN_PART, MEMORY_RESERVE_BYTES, MEMORY_STAGES,
     MEMORY_UNCOUNTED_PERCENT_MAX, PLATEAU_GROWTH_PERCENT_MAX, PLATEAU_READINGS, READERS_BYTES_MIN,
 };
+use crate::space::caches::Resource;
 use gtstore_protocol::limits::{BUDGET_BYTES_AMPLE, REQUEST_BUDGET_PART};
 use gtstore_protocol::memory::{Allowance, Budget, MemoryFigures, Pressure};
 use gtstore_protocol::text::human_bytes;
@@ -178,8 +179,27 @@ impl Gauge {
         }
     }
 
+    /// The use of the memory if keys take `key_bytes` now, of which `dead_bytes` will be given back; `None` if the
+    /// budget has no limit. Buffers do not count as live, so that a slow client evicts no keys.
+    pub(super) fn resource(&self, key_bytes: u64, dead_bytes: u64) -> Option<Resource> {
+        let [tight, short, ..] = MEMORY_STAGES;
+        let crowded = self.share(short.used - MEMORY_HYSTERESIS_PERCENT);
+        let used = key_bytes + self.last.buffers + self.estimated();
+        (self.budget != Budget::default()).then(|| Resource {
+            live: key_bytes.saturating_sub(dead_bytes) + self.estimated(),
+            used: if self.pressure.refuses_puts() { used.max(crowded) } else { used },
+            tight: self.share(tight.used),
+            crowded,
+        })
+    }
+
     fn used(&self) -> u64 {
-        self.last.keys + self.last.buffers + self.uncounted.min(self.margin(MEMORY_UNCOUNTED_PERCENT_MAX))
+        self.last.keys + self.last.buffers + self.estimated()
+    }
+
+    /// The part of the uncounted memory that is taken to be in use.
+    fn estimated(&self) -> u64 {
+        self.uncounted.min(self.margin(MEMORY_UNCOUNTED_PERCENT_MAX))
     }
 
     /// The bytes at which `percent` of the budget counts as used: the usable budget less `margin(100 - percent)`.
@@ -203,10 +223,8 @@ impl Gauge {
             format!("{used} of the memory budget of {budget} are in use, and {resident} are resident");
         match self.pressure {
             Pressure::Ample => log::info!("{state}: there is enough memory again"),
-            Pressure::Tight => log::warn!("{state}: memory is low, and puts are taken"),
-            Pressure::Short | Pressure::Scarce | Pressure::Last => {
-                log::warn!("{state}: puts are refused; deletes and reads go on");
-            }
+            Pressure::Tight => log::warn!("{state}: memory is low; {}", self.pressure.effect()),
+            stage => log::warn!("{state}: {}", stage.effect()),
         }
     }
 }

@@ -8,7 +8,7 @@
 //! | [`sync_gate`] | acknowledgements that wait for the disk |
 //! | [`recent`] | the names of recent writes, so that a retry is applied once |
 //! | [`hints`], [`ledger`] | writes kept for absent owners |
-//! | [`space`] | refusing writes before the disk is full |
+//! | [`space`] | the figures of the disk and the memory, by which writes are admitted |
 //! | [`trust`] | shards that are damaged, outdated, or may lack writes |
 //! | [`fences`], [`raise`], [`reap`] | a member's part in reaping tombstones |
 //! | [`excluded`] | catching up after others have reaped without this node |
@@ -68,7 +68,6 @@ use memory::Gauge;
 pub(crate) use memory::Threshold;
 use recent::RecentWrites;
 pub use space::DiskFigures;
-use space::Space;
 use std::collections::BTreeMap;
 use sync_gate::SyncGate;
 use trust::Trust;
@@ -94,7 +93,7 @@ pub struct Replica {
     /// The sequence number of the last dot made by this process.
     seq: u64,
     gate: SyncGate<Ack>,
-    space: Space,
+    disk: DiskFigures,
     memory: Gauge,
     fences: Fences,
     /// The disk request that last wrote `fences`.
@@ -144,7 +143,7 @@ impl Replica {
             let _ = raised.note_loss(storage, options.boot_id);
         }
         let (mut engine, found) = opened.map_err(|error| error.to_string())?;
-        engine.limit_backlog(options.budget);
+        engine.set_budget(options.budget);
         raised.log_read(storage, options.boot_id, found.next_position)?;
         log_recovery(&found, engine.unsettled_damage());
         let mut replica = Self {
@@ -161,7 +160,7 @@ impl Replica {
             next_identity: None,
             seq: 0,
             gate: SyncGate::default(),
-            space: Space::new(options.disk_reserve_bytes),
+            disk: DiskFigures { reserve: options.disk_reserve_bytes, ..DiskFigures::default() },
             memory: Gauge::new(options.budget),
             fences: Fences::read(storage)?,
             fences_ticket: Ticket::default(),
@@ -178,7 +177,7 @@ impl Replica {
 
     /// Fits everything that is sized by the memory budget to a new one.
     pub fn set_budget(&mut self, budget: Budget) {
-        self.engine.limit_backlog(budget);
+        self.engine.set_budget(budget);
         self.recent.set_budget(budget);
         self.memory.set_budget(budget);
     }
@@ -213,7 +212,7 @@ impl Replica {
 
     pub fn on_disk(&mut self, event: DiskEvent) {
         self.engine.on_disk(event);
-        self.space.on_disk(event);
+        self.note_disk(event);
     }
 
     /// Sends the peers' replies whose writes have become durable. Stops at the first of this node's own pending
@@ -231,6 +230,7 @@ impl Replica {
     pub fn end_turn(&mut self, base: &mut Base) {
         self.keep_staged_frames();
         self.engine.work(base.now);
+        self.follow_disk();
         base.out.extend(self.engine.take_batch().map(Output::Disk));
         base.out.extend(self.engine.take_requests().map(Output::Disk));
         base.out.extend(self.engine.take_reads().map(Output::Read));

@@ -9,7 +9,6 @@ use crate::base::{Base, Requester};
 use crate::pending::RowId;
 use gtstore_engine::{HashedKey, Outline, Prefetch, Ticket};
 use gtstore_protocol::limits::PREFETCHED_KEYS;
-use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Dot, Fence, Key, KeyspaceId, NodeId};
@@ -187,11 +186,7 @@ impl Replica {
             return Err(Refusal::Overloaded);
         }
         let object = &self.verify(record)?;
-        // Even a tombstone takes memory if its key is new here.
-        let is_one_too_many = self.pressure() == Pressure::Last && !self.engine.has(key);
-        if is_one_too_many || !self.has_space_for(object, record.write.map(|(_, dot)| dot), durability) {
-            return Err(Refusal::Full);
-        }
+        self.admit_object(key, (object, record.write.map(|(_, dot)| dot)), durability)?;
         if self.planted.is(Mutant::DropReplicaWrite) {
             return Ok(None);
         }
@@ -257,7 +252,7 @@ impl Replica {
         // again, since a write may have been on too few owners to be read then.
         self.engine.mute_changes(role == TransferRole::NewOwner && shard.0.is_strong());
         for (key, object) in entries {
-            if self.takes_copy(object, usual) {
+            if self.takes_copy((shard, key), object, usual) {
                 ticket = ticket.max(self.merge_copy(shard, key, object, durability));
             } else {
                 outcome = Err(Refusal::Full);
@@ -287,11 +282,9 @@ impl Replica {
         base: &Base,
     ) -> Result<Ticket, Refusal> {
         let durability = base.view.check_place(place, Some(key))?;
-        if self.engine.is_disk_behind(durability) {
-            return Err(Refusal::Overloaded);
-        }
-        // Refuse the hint if there is no room, or if this node is leaving the cluster and would not stay to deliver it.
-        if !base.view.is_staying() || !self.has_space_for(object, None, durability) {
+        self.admit_object(HashedKey::new(place.shard(), key), (object, None), durability)?;
+        // A node that is leaving the cluster would not stay to deliver the hint.
+        if !base.view.is_staying() {
             return Err(Refusal::Full);
         }
         self.keep_copy(place.shard(), key, object, owed_to, base).ok_or(Refusal::Full)

@@ -8,10 +8,10 @@
 use super::Replica;
 use crate::base::{Base, Requester};
 use crate::invariants::ensure;
+use crate::space::{Verdict, Write};
 use crate::view::View;
 use gtstore_engine::{Outline, Staged, Ticket, Votes};
 use gtstore_protocol::limits::REAPED_AT_ONCE;
-use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Ballot, Epoch, Key, KeyspaceId, Room, SectorId, Shard};
@@ -125,17 +125,10 @@ impl Voter {
 
 impl Replica {
     /// Votes on a leader's proposals, which are of one keyspace, and replies once the votes are durable. `is_spare`
-    /// says that this node must wait for its compaction, and that a majority of the owners has space.
+    /// says that this node is short of room, and that the other owners with room are a majority.
     pub fn vote_all(&mut self, to: Requester, proposals: &[Proposal], is_spare: bool, base: &mut Base) {
-        // A leader makes its writes wait for its own compaction, and does not know how far this node's is.
-        let is_overdrawn = self.engine.is_overdrawn();
-        let vote = |proposal: &Proposal| match proposal.motion {
-            Motion::Hold(_) if is_overdrawn => Vote::Refused(Refusal::Overloaded).into(),
-            // A read or the renewal of a lease may need an `Accept`, so it passes if the majority depends on this node.
-            Motion::Accept(_) if is_spare => Vote::Refused(Refusal::Overloaded).into(),
-            _ => self.vote(proposal, base),
-        };
-        let votings: Vec<Voting> = proposals.iter().map(vote).collect();
+        let votings: Vec<Voting> =
+            proposals.iter().map(|it| self.vote_as(it, Some(is_spare), base)).collect();
         // `Vote::Refused` does not wait for the disk, or such replies would pile up behind a disk that hangs.
         // `Vote::Promised`, which says that this term or a later one is already promised, does wait. It is also the
         // reply to a repeated `Elect`, and must not overtake the agreement to the first one, which waits for the disk.
@@ -155,6 +148,11 @@ impl Replica {
 
     /// Votes on one proposal. Unless it is a confirmation, the votes count only once [`Voter::ticket`] is durable.
     pub fn vote(&mut self, proposal: &Proposal, base: &Base) -> Voting {
+        self.vote_as(proposal, None, base)
+    }
+
+    /// `is_spare` is `None` for this node's own proposals.
+    fn vote_as(&mut self, proposal: &Proposal, is_spare: Option<bool>, base: &Base) -> Voting {
         let &Proposal { keyspace, ref shards, ref motion } = proposal;
         let durability = base.view.durability(keyspace);
         let room = match motion {
@@ -167,17 +165,8 @@ impl Replica {
                 return AGREED.into();
             }
             Motion::Accept(frame) | Motion::Hold(frame) | Motion::Adopt(frame) | Motion::Learn(frame) => {
-                let is_new = matches!(motion, Motion::Accept(_) | Motion::Hold(_));
-                let adds_value =
-                    is_new && frame.entries().filter_map(|entry| entry.envelope).any(|it| !it.is_tombstone());
-                // Only new proposals are refused for lack of memory. Those that finish earlier terms' proposals are
-                // few, and a new leader serves nothing until they succeed.
-                let lacks_memory =
-                    self.pressure() == Pressure::Last && is_new && self.takes_memory(frame, durability);
                 let is_meant = if frame.keyspace == keyspace { Ok(()) } else { Err(Refusal::Unreadable) };
-                let has_memory = if lacks_memory { Err(Refusal::Full) } else { Ok(()) };
-                let fits = self.check_space_for_frame(motion);
-                is_meant.and(self.check_space_for_vote(adds_value, durability)).and(fits).and(has_memory)
+                is_meant.and_then(|()| self.admit_frame((motion, frame), is_spare, durability))
             }
             // A merge is allowed even if the disk is behind: it writes only frames that this node has agreed to hold.
             Motion::Merge(_) if self.room() != Room::Full => Ok(()),
@@ -185,7 +174,7 @@ impl Replica {
             | Motion::Compare { .. }
             | Motion::Tell(_)
             | Motion::Merge(_)
-            | Motion::Checkpoint { .. } => self.check_space_for_vote(false, durability),
+            | Motion::Checkpoint { .. } => self.figures(durability).decide(Write::Promise).or_refuse(),
         };
         let (mut voting, mut agreed) = (Voting::from(AGREED), Sectors::default());
         let is_routine = room.is_ok()
@@ -291,10 +280,7 @@ impl Replica {
     pub fn forget_dead(&mut self, shard: Shard, floor: Ballot, dead: &[Key], base: &Base) {
         let is_behind =
             shard.0.is_strong() && base.view.owns(shard) && self.engine.votes(shard).floor <= floor;
-        if is_behind
-            && self.room() != Room::Full
-            && !self.engine.is_disk_behind(base.view.durability(shard.0))
-        {
+        if is_behind && self.figures(base.view.durability(shard.0)).decide(Write::Promise) == Verdict::Go {
             self.remove(shard, dead, floor, base);
             self.voter.repaired.insert(shard);
         }

@@ -35,7 +35,6 @@ pub use check::Checked;
 pub(crate) use forward::TimeLimits;
 pub use request::ReplyTo;
 pub use scan::{estimate_keys, keys_in_slot};
-pub(crate) use strong::check_room;
 pub use strong::own_string;
 
 use super::disk_wait::DiskWait;
@@ -473,9 +472,6 @@ impl Requests {
         let name = WriteName::new(write.op, checked.key(request.key));
         let Some(applied) = env.replica.recent.find(name).filter(|_| !env.is_planted(Mutant::BlindRetry))
         else {
-            if write.value.is_some() {
-                bounds::check_room(checked.place.keyspace, env)?;
-            }
             return self.writes.add(to, (request, write), checked, loaded, env);
         };
         // A bundle needs exactly one answer for each put, which a retry that waits for another attempt may not get.

@@ -491,7 +491,7 @@ impl Cluster {
                     self.send(own, Input::Disk(event));
                 }
             }
-            Output::Read(read @ (ReadRequest::Value(_) | ReadRequest::Gather(_) | ReadRequest::Scan(_))) => {
+            Output::Read(read) if !matches!(read, ReadRequest::Scrub(_)) => {
                 let result = gtstore_engine::testing::carry_out_read(&mut self.host(id).disk, &read).result;
                 let result =
                     if self.host(id).is_rotten { Err(gtstore_engine::ReadFault::Damaged) } else { result };

@@ -474,7 +474,7 @@ fn below_the_reserve_a_put_goes_to_another_owner_and_is_refused_before_it_has_a_
     // With little disk space a delete is still accepted. A put is accepted once there is room again.
     stage.ask(delete(6));
     assert!(is_store(&stage.asked(2)) && is_store(&stage.asked(3)));
-    stage.tell(Input::Disk(DiskEvent::Free(1250)));
+    stage.tell(Input::Disk(DiskEvent::Free(2000)));
     stage.ask(put(7, None, "value"));
     assert!(is_store(&stage.asked(2)));
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::limits::{OWED_BYTES_MAX, REQUESTS_BEFORE_REPAIR};
+use crate::space;
 use gtstore_protocol::limits::PINNED_BYTES_OVER;
 use gtstore_protocol::ring::Durability;
 
@@ -120,9 +121,10 @@ fn copies_for_a_keyspace_in_memory_end_a_little_above_the_memory_for_values_and_
 fn a_put_into_a_full_keyspace_in_memory_is_refused_as_by_a_full_node() {
     let mut stage = in_memory();
     stage.fill();
-    let refusal = stage.node.env.replica.check_space(false, Durability::Memory);
+    let refusal = stage.node.env.replica.figures(Durability::Memory).decide(space::Write::Put).or_reject();
     assert_eq!(refusal, Err(gtstore_protocol::wire::client::Rejection::OutOfMemory));
-    assert_eq!(stage.node.env.replica.check_space(true, Durability::Memory), Ok(()));
+    let delete = space::Write::Delete { is_new: false };
+    assert_eq!(stage.node.env.replica.figures(Durability::Memory).decide(delete), space::Verdict::Go);
 }
 
 #[test]

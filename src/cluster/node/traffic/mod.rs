@@ -35,7 +35,7 @@ use statistics::Statistics;
 pub use statistics::{Served, StrongCounts};
 use std::collections::BTreeMap;
 use usage::Usage;
-pub use usage::{Gauge, Level};
+pub use usage::{Gauge, scaled};
 
 #[derive(Debug)]
 pub struct Traffic {

@@ -1,25 +1,30 @@
-//! How full the bounded keyspaces are (`docs/design/keyspaces.md`, "Bounds").
+//! How full the keyspaces are that have a bound or that evict (`docs/design/keyspaces.md`, "Bounds").
 //!
 //! Each node weighs the shards that it leads, and hears the other leaders' sums. So every key counts once, wherever the
-//! keys crowd. The node's *share* is the part of the bound that goes with its number of shards.
+//! keys crowd. A keyspace's *size limit* is its bound, or the least room that an owner has for it as a cache. The
+//! node's *share* is the part of that limit that goes with its number of shards.
 
-use crate::limits::{BOUND_SLACK_PERCENT, BOUND_STEP_PERCENT};
+use crate::limits::{BOUND_SLACK_PERCENT, BOUND_STEP_PERCENT, CACHE_ROOM_KEPT_MS};
+use crate::space::Level;
 use gtstore_engine::Engine;
 use gtstore_protocol::limits::READS_TOLD_MAX;
+use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{KeyspaceLimits, tag_of};
-use gtstore_protocol::types::{KeyspaceId, NodeId, SectorId, Shard};
-use gtstore_protocol::wire::peer::Share;
+use gtstore_protocol::types::{Instant, KeyspaceId, NodeId, SectorId, Shard};
+use gtstore_protocol::wire::peer::{CacheRoom, Share};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct Usage {
-    /// A gauge for each keyspace with a bound.
+    /// A gauge for each keyspace that has a bound or evicts.
     pub gauges: BTreeMap<KeyspaceId, Gauge>,
+    /// Whether some cache [is giving room back](Gauge::is_evicting).
+    pub is_evicting: bool,
     /// The engine's size when the bytes of the shards were last summed.
     weighed: (u64, u64),
 }
 
-/// What is known of one bounded keyspace.
+/// What is known of one keyspace.
 #[derive(Debug)]
 pub struct Gauge {
     pub limits: KeyspaceLimits,
@@ -29,6 +34,8 @@ pub struct Gauge {
     pub led: Vec<SectorId>,
     pub own: Share,
     peers: BTreeMap<NodeId, Share>,
+    /// The room of the owners that have little left, with the time of each report. This node may be among them.
+    rooms: BTreeMap<NodeId, (CacheRoom, Instant)>,
     /// The bytes of the whole keyspace.
     pub used: u64,
     /// Whether this node is over its share and finds nothing to evict.
@@ -36,16 +43,6 @@ pub struct Gauge {
     /// The keys that were read here and are yet to be reported to their leaders, by leader. Each is a sector and a
     /// hash.
     pub read: BTreeMap<NodeId, Vec<(SectorId, u32)>>,
-}
-
-/// What becomes of a write that adds data.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Level {
-    Room,
-    /// The write must wait until keys have been evicted, or until the writes in flight are stored and their bytes are
-    /// counted.
-    Behind,
-    Full,
 }
 
 impl Usage {
@@ -63,6 +60,30 @@ impl Usage {
             gauge.peers.insert(from, share);
             gauge.add_up();
         }
+    }
+
+    /// Takes an owner's report of its room for a cache.
+    pub fn note_room(&mut self, keyspace: KeyspaceId, from: NodeId, room: CacheRoom, now: Instant) {
+        if let Some(gauge) = self.gauges.get_mut(&keyspace).filter(|gauge| gauge.limits.evicts()) {
+            gauge.rooms.insert(from, (room, now));
+            self.is_evicting |= gauge.is_evicting();
+        }
+    }
+
+    /// How a keyspace stands to its size limit. `coming_bytes` are in flight, and not counted yet.
+    #[inline]
+    pub fn level(&self, keyspace: KeyspaceId, coming_bytes: impl FnOnce() -> u64, planted: Planted) -> Level {
+        match self.gauges.get(&keyspace).map_or(Level::Room, |gauge| gauge.level(coming_bytes())) {
+            Level::Filling | Level::Evicting if planted.is(Mutant::BoundByHandAlone) => Level::Room,
+            level => level,
+        }
+    }
+
+    /// Whether a keyspace is a cache that has used half of an owner's room for it.
+    #[inline]
+    pub fn has_little_room(&self, keyspace: KeyspaceId) -> bool {
+        let gauge = self.gauges.get(&keyspace);
+        gauge.is_some_and(|gauge| gauge.rooms.values().any(|(room, _)| room.bytes_max < u64::MAX))
     }
 
     /// Whether a keyspace evicts keys when it is full.
@@ -88,8 +109,8 @@ impl Usage {
 
 impl Gauge {
     pub fn new(limits: KeyspaceLimits) -> Self {
-        let (leaders, led, own, peers, used, is_stuck, read) = Default::default();
-        Self { limits, leaders, led, own, peers, used, is_stuck, read }
+        let (leaders, led, own, peers, rooms, used, is_stuck, read) = Default::default();
+        Self { limits, leaders, led, own, peers, rooms, used, is_stuck, read }
     }
 
     /// Takes the leader of each sector. What a former leader has reported no longer counts.
@@ -109,42 +130,71 @@ impl Gauge {
         self.weigh(keyspace, engine);
     }
 
+    /// Forgets the rooms that their owners no longer report, and all of them if the keyspace no longer evicts.
+    pub fn forget_old_rooms(&mut self, now: Instant) {
+        self.rooms.retain(|_, (_, at)| self.limits.evicts() && now < at.after_ms(CACHE_ROOM_KEPT_MS));
+    }
+
+    /// The size limit in bytes; `u64::MAX` if there is none now.
+    pub fn bytes_max(&self) -> u64 {
+        self.rooms.values().fold(self.bound(), |least, (room, _)| least.min(room.bytes_max))
+    }
+
+    /// Whether an owner is crowded, and will get room back from this cache.
+    pub fn is_evicting(&self) -> bool {
+        !self.is_stuck && self.rooms.values().any(|(room, _)| room.is_crowded)
+    }
+
+    /// The bytes of the whole keyspace, if each sector is reported exactly once.
+    pub fn counted_bytes(&self) -> Option<u64> {
+        (self.reported_sectors() == self.leaders.len() as u64).then_some(self.used)
+    }
+
     /// The keys that all nodes have evicted since their starts.
     pub fn evicted(&self) -> u64 {
         self.shares().fold(0, |sum, share| sum.saturating_add(share.evicted))
     }
 
-    /// One step of [`BOUND_STEP_PERCENT`] of this node's share, in bytes.
+    /// One step of [`BOUND_STEP_PERCENT`] of this node's share, or of its bytes if there is no bound.
     pub fn step_bytes(&self) -> u64 {
-        self.share_bytes() / 100 * BOUND_STEP_PERCENT
+        let share_bytes = if self.bound() < u64::MAX { self.share_bytes() } else { self.own.bytes };
+        share_bytes / 100 * BOUND_STEP_PERCENT
     }
 
     /// The bytes that this node should evict. One that is within its share leaves that to the others.
     pub fn excess_bytes(&self) -> u64 {
         let over_share = self.own.bytes.saturating_sub(self.share_bytes());
-        match over_share.min(self.used.saturating_sub(self.limits.bytes_max)) {
+        match over_share.min(self.used.saturating_sub(self.bytes_max())) {
             0 => 0,
             excess => excess + self.step_bytes(),
         }
     }
 
-    /// Whether a write may go on, must wait, or is refused. `coming_bytes` are in flight, and not counted yet.
-    pub fn level(&self, coming_bytes: u64) -> Level {
-        let bound = self.limits.bytes_max;
+    fn level(&self, coming_bytes: u64) -> Level {
+        let (bound, evicts) = (self.bound(), self.limits.evicts());
         let high = bound.saturating_add(bound / 100 * BOUND_SLACK_PERCENT);
-        let is_full =
-            if self.limits.evicts() { self.used > high && self.is_stuck } else { self.used >= bound };
+        let is_full = if evicts { self.used > high && self.is_stuck } else { self.used >= bound };
         if is_full {
             Level::Full
+        } else if self.is_evicting() || evicts && self.used > high {
+            Level::Evicting
         } else if self.used.saturating_add(coming_bytes) > high {
-            Level::Behind
+            Level::Filling
         } else {
             Level::Room
         }
     }
 
+    fn bound(&self) -> u64 {
+        if self.limits.bytes_max == 0 { u64::MAX } else { self.limits.bytes_max }
+    }
+
     fn share_bytes(&self) -> u64 {
-        scaled(self.limits.bytes_max, self.led.len() as u64, self.leaders.len() as u64)
+        scaled(self.bytes_max(), self.led.len() as u64, self.leaders.len() as u64)
+    }
+
+    fn reported_sectors(&self) -> u64 {
+        self.shares().map(|share| u64::from(share.sectors)).sum()
     }
 
     fn shares(&self) -> impl Iterator<Item = &Share> {
@@ -161,13 +211,13 @@ impl Gauge {
     /// report counts. An average would not do, since the keys may crowd in one sector.
     fn add_up(&mut self) {
         let bytes = self.shares().map(|share| share.bytes);
-        let sectors: u64 = self.shares().map(|share| u64::from(share.sectors)).sum();
-        let has_doubles = sectors > self.leaders.len() as u64;
+        let has_doubles = self.reported_sectors() > self.leaders.len() as u64;
         self.used = if has_doubles { bytes.max().unwrap_or(0) } else { bytes.fold(0, u64::saturating_add) };
     }
 }
 
-fn scaled(bytes: u64, times: u64, parts: u64) -> u64 {
+/// `bytes` times a fraction.
+pub fn scaled(bytes: u64, times: u64, parts: u64) -> u64 {
     u64::try_from(u128::from(bytes) * u128::from(times) / u128::from(parts.max(1))).unwrap_or(u64::MAX)
 }
 

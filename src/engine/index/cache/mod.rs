@@ -77,7 +77,13 @@ impl Pinned {
     /// Whether a new value must be refused, given a capacity of `bytes_max`.
     #[must_use]
     pub fn is_full(self, bytes_max: u64) -> bool {
-        self.small + self.large >= bytes_max || self.small >= PINNED_SMALL_BYTES_MAX
+        self.small + self.large >= self.bytes_max(bytes_max)
+    }
+
+    /// The bytes from which new values are refused, given a `capacity`. Small values also have a limit of their own.
+    #[must_use]
+    pub fn bytes_max(self, capacity: u64) -> u64 {
+        capacity.min(PINNED_SMALL_BYTES_MAX + self.large)
     }
 
     /// Whether even a replica of another node's value must be refused. This limit is higher because owners would

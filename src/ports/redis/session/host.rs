@@ -2,6 +2,7 @@
 
 use core::net::SocketAddr;
 use gtstore_node::{Isolation, RedisPorts};
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
@@ -108,6 +109,9 @@ pub trait Host {
     /// An estimate of how many bytes a keyspace has in the cluster, and how many keys were evicted; `None` if the
     /// keyspace has no bound.
     fn usage(&self, keyspace: KeyspaceId) -> Option<(u64, u64)>;
+
+    /// The stages of this node's memory and of its disk.
+    fn pressures(&self) -> (Pressure, Pressure);
 
     /// The keys of a hash slot in this node's copy; `None` if its sector has too many to look through.
     fn keys_in_slot(&self, keyspace: KeyspaceId, slot: u16) -> Option<Vec<Key>>;

@@ -2,9 +2,9 @@
 //! and both go on from 0xc8. Gaps in the numbers are kinds of earlier protocol versions.
 
 use super::{
-    ClusterReply, CompareReply, Exception, Heartbeat, Introduction, LEAVES, Listed, PeerReply, PeerRequest,
-    Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, Share, TransferRole,
-    WAIT_NOTES_MAX,
+    CacheRoom, ClusterReply, CompareReply, Exception, Heartbeat, Introduction, LEAVES, Listed, PeerReply,
+    PeerRequest, Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, Share,
+    TransferRole, WAIT_NOTES_MAX,
 };
 use crate::limits::{
     ADDR_BYTES_MAX, BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX,
@@ -73,6 +73,7 @@ messages! {
         0xd4 => Wait(notes: List<WAIT_NOTES_MAX>),
         0xd6 => Post(post),
         0xd7 => Usage { keyspace, share, read: List<READS_TOLD_MAX> },
+        0xfc => CacheRoom { keyspace, room },
         0xfa => Busy { owners: List<MEMBERS_MAX>, ms },
         0xfb => ScanPrefix { epoch, scan, with_dead, prefix: OneKey },
     }
@@ -163,6 +164,7 @@ struct PackedHeartbeat {
 
 structs! {
     PackedHeartbeat { starts, beat, lived, long_past, enforced, reaped, outdated_since, vitals }
+    CacheRoom { bytes_max, is_crowded }
 }
 
 impl Field for Heartbeat {

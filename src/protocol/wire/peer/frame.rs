@@ -162,6 +162,14 @@ impl Envelope<'_> {
             .saturating_sub(u32::try_from(Self::HEAD_BYTES as u64 + receipt_bytes).unwrap_or(u32::MAX))
     }
 
+    /// Whether a strong key with this stored timestamp may keep results for retries. The kind of a value takes one byte
+    /// of the same count.
+    #[inline]
+    #[must_use]
+    pub fn may_have_receipts(stamp: Stamp) -> bool {
+        stamp.0 & Self::PINNED > 1
+    }
+
     /// Like [`value_bytes`](Self::value_bytes), but for the head of a string in pages it is the length of the string.
     #[must_use]
     pub fn listed_bytes(stamp: Stamp, stored_bytes: u32) -> u32 {

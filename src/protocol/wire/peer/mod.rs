@@ -334,6 +334,18 @@ pub enum PeerRequest {
     /// Reports the sender's usage of a keyspace with a size cap. `read` lists keys that the sender has read and that
     /// the receiver could evict, each by its sector and key hash. There is no reply.
     Usage { keyspace: KeyspaceId, share: Share, read: Vec<(SectorId, u32)> },
+    /// Reports how much of an evicting keyspace the sender's memory and disk have room for. It is repeated while the
+    /// keyspace is near that size, from level 12 on. There is no reply.
+    CacheRoom { keyspace: KeyspaceId, room: CacheRoom },
+}
+
+/// What one owner's memory and disk leave to a keyspace that evicts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CacheRoom {
+    /// The size of the whole keyspace at which this owner's part just fits, counted as for a bound.
+    pub bytes_max: u64,
+    /// Whether the keyspace's puts must wait, because evicted keys have not given their room back yet.
+    pub is_crowded: bool,
 }
 
 /// A node's usage of a keyspace with a size cap, counted over the shards that the node leads.

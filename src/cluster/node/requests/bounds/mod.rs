@@ -1,13 +1,15 @@
-//! Keeps keyspaces within their bounds (`docs/design/keyspaces.md`, "Bounds"). It runs at the end of each turn.
+//! Keeps keyspaces within their bounds (`docs/design/keyspaces.md`, "Bounds"), and caches within the room that their
+//! owners have (`docs/design/space.md`, "Caches"). It runs at the end of each turn.
 //!
 //! ```text
-//! weigh the shards that this node leads --> tell the peers
-//!        '--over the bound, and over its share--> the hand picks idle keys --> ordinary deletes
+//! weigh the shards that this node leads --> tell the peers <-- work out this node's room for caches
+//!        '--over the size limit, and over its share--> the hand picks idle keys --> ordinary deletes
 //! ```
 //! Strong keys are deleted by a job at their leader, and eventual ones by a write that this node coordinates. So every
 //! owner learns of an eviction as of any other delete.
 
 mod hand;
+mod rooms;
 
 use super::strong::Removal;
 use super::{ReplyTo, Requests};
@@ -15,18 +17,19 @@ use crate::base::Requester;
 use crate::env::Env;
 use crate::io::Lane;
 use crate::limits::{BOUND_LOOK_MS, EVICT_REST_MS, READS_TOLD_EVERY_MS};
-use crate::traffic::{Gauge, Level};
+use crate::traffic::Gauge;
 use gtstore_engine::{HashedKey, Loaded, Outline};
 use gtstore_protocol::limits::{READS_TOLD_MAX, REQUEST_TTL_MS};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ClientId, Epoch, Instant, Key, KeyspaceId, OpId, SectorId, Shard, Stamp};
 use gtstore_protocol::version::{Content, Context};
-use gtstore_protocol::wire::client::{DataRequest, Rejection, Terms, Write};
+use gtstore_protocol::wire::client::{DataRequest, Terms, Write};
 use gtstore_protocol::wire::local;
 use gtstore_protocol::wire::peer::PeerRequest;
 use gtstore_values::events::Event;
 use hand::Hand;
 pub(super) use hand::evictable;
+use rooms::Rooms;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
@@ -36,6 +39,7 @@ pub struct Bounds {
     /// The epoch for which the gauges were last updated, and when their next update is due.
     followed: (Epoch, Instant),
     keepers: BTreeMap<KeyspaceId, Keeper>,
+    rooms: Rooms,
     /// A counter that gives each delete of an eventual key its operation id.
     deletes: u64,
 }
@@ -70,9 +74,10 @@ impl Requests {
             self.bounds.follow(env);
         }
         env.traffic.usage.weigh(&env.replica.engine);
+        self.bounds.rooms.tell(is_due, env);
         let mut keepers = std::mem::take(&mut self.bounds.keepers);
         let may_evict = !env.base.is_stopping && !env.base.is_held();
-        self.bounds.look_at = None;
+        self.bounds.look_at = self.bounds.rooms.deadline();
         for (&keyspace, keeper) in &mut keepers {
             let look_at = if may_evict { self.evict(keyspace, keeper, env) } else { None };
             self.bounds.look_at = self.bounds.look_at.into_iter().chain(look_at).min();
@@ -80,13 +85,14 @@ impl Requests {
             keeper.tell(keyspace, is_due, env);
         }
         self.bounds.keepers = keepers;
+        env.traffic.usage.is_evicting = env.traffic.usage.gauges.values().any(Gauge::is_evicting);
         self.seal(env);
     }
 
     /// Begins the next evictions once the last ones have ended. Returns when it is to be called again.
     fn evict(&mut self, keyspace: KeyspaceId, keeper: &mut Keeper, env: &mut Env) -> Option<Instant> {
         let (now, gauge) = (env.now(), env.traffic.usage.gauges.get_mut(&keyspace)?);
-        let (evicts, bound) = (gauge.limits.evicts(), gauge.limits.bytes_max);
+        let (evicts, bound) = (gauge.limits.evicts(), gauge.bytes_max());
         let excess_bytes = if evicts { gauge.excess_bytes() } else { 0 };
         gauge.is_stuck &= excess_bytes > 0;
         if self.strong.is_removing(keyspace) {
@@ -159,20 +165,29 @@ impl Requests {
 }
 
 impl Bounds {
-    /// Gives each bounded keyspace a gauge with its present limits and leaders.
+    /// Gives each keyspace that has a bound or evicts a gauge with its present limits and leaders.
     fn follow(&mut self, env: &mut Env) {
         let Some(table) = env.table().cloned() else { return };
-        let is_bounded = |keyspace: &KeyspaceId| table.limits_of(*keyspace).bytes_max > 0;
+        let is_bounded = |keyspace: &KeyspaceId| {
+            let limits = table.limits_of(*keyspace);
+            limits.bytes_max > 0 || limits.evicts()
+        };
+        self.rooms.owned.clear();
         self.keepers.retain(|keyspace, _| is_bounded(keyspace));
         env.traffic.usage.gauges.retain(|keyspace, _| is_bounded(keyspace));
         for (&keyspace, &limits) in table.limits.iter().filter(|(keyspace, _)| is_bounded(keyspace)) {
             let sectors = (0..=u16::MAX).take(table.sectors.len()).map(SectorId);
+            let owned = sectors.clone().filter(|&sector| env.base.view.owns((keyspace, sector))).count();
+            if limits.evicts() && owned > 0 {
+                self.rooms.owned.insert(keyspace, (owned as u64, table.sectors.len() as u64));
+            }
             let leaders = sectors.map(|sector| env.leader_of((keyspace, sector))).collect();
             let gauge = env.traffic.usage.gauges.entry(keyspace).or_insert_with(|| Gauge::new(limits));
             gauge.limits = limits;
+            gauge.forget_old_rooms(env.base.now.mono);
             gauge.follow(keyspace, leaders, env.base.view.me(), &env.replica.engine);
             let hand = &mut self.keepers.entry(keyspace).or_default().hand;
-            if gauge.used >= limits.bytes_max && !hand.has_bereft() {
+            if gauge.used >= gauge.bytes_max() && !hand.has_bereft() {
                 let bereft = gauge.led.iter().filter(|&&it| env.replica.engine.take_bereft((keyspace, it)));
                 bereft.for_each(|&sector| hand.note_bereft(sector));
             }
@@ -203,16 +218,6 @@ impl Keeper {
         if tells_all {
             self.told_bytes = gauge.own.bytes;
         }
-    }
-}
-
-/// Refuses a put to an eventual keyspace without room. Eventual puts have no queue in which to wait for evictions.
-#[inline]
-pub(super) fn check_room(keyspace: KeyspaceId, env: &Env) -> Result<(), Rejection> {
-    match env.traffic.usage.gauges.get(&keyspace).map(|gauge| gauge.level(0)) {
-        Some(Level::Full) => Err(Rejection::KeyspaceFull),
-        Some(Level::Behind) if !env.is_planted(Mutant::BoundByHandAlone) => Err(Rejection::Overloaded),
-        Some(Level::Behind | Level::Room) | None => Ok(()),
     }
 }
 

@@ -37,7 +37,6 @@ pub use renewals::{Renewals, TimeLimits};
 use super::check::Checked;
 use super::noting::{About, command_of};
 use super::request::{NotBegun, ReplyTo, Request, Step};
-use super::strong::check_room;
 use crate::disk_wait::DiskWait;
 use crate::env::Env;
 use crate::io::Lane;
@@ -596,7 +595,7 @@ impl Forward {
         matches!(reason, Rejection::DiskFull { .. })
             && self.is_strong_write()
             && env.peers.heartbeat(leader).vitals.room == Room::Low
-            && check_room(self.checked.place.shard(), env).is_err()
+            && env.shortage_of_owners(self.checked.place.shard()).is_some()
     }
 
     /// Remembers a refusal that is the best explanation if no other owner serves the request either.

@@ -55,7 +55,6 @@ mod invariants;
 mod jobs;
 mod redis;
 
-pub(crate) use jobs::call::check_room;
 pub(super) use jobs::copy::write_register;
 pub(super) use jobs::reclaim::Removal;
 pub(super) use jobs::step::{Inquiry, StepRequester};

@@ -11,13 +11,13 @@ use crate::pending::{Owner, RowId};
 use crate::replica::WriteName;
 use crate::requests::check::Checked;
 use crate::requests::request::{NotBegun, ReplyTo};
+use crate::space::{self, Figures};
 use gtstore_engine::{Found, HashedKey, Loaded, Ticket};
 use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
-use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::ring::Slot;
 use gtstore_protocol::types::{Dot, Fence};
 use gtstore_protocol::version::{Context, KeyMarks};
-use gtstore_protocol::wire::client::{Rejection, RequestRef, WriteRef};
+use gtstore_protocol::wire::client::{RequestRef, WriteRef};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::peer::Record;
 
@@ -63,13 +63,12 @@ impl Drafts {
         if open.is_none() {
             version::check_quorum(write, checked, env)?;
         }
-        env.replica.check_space(write.value.is_none(), checked.settings.durability)?;
         let key = checked.key(request.key);
+        let (keyspace, durability) = (checked.place.keyspace, checked.settings.durability);
+        let asked = if write.value.is_some() { space::Write::Put } else { env.replica.delete_of(key) };
+        let level = env.traffic.usage.level(keyspace, || 0, env.base.options.planted);
+        Figures { level, ..env.figures(key.shard, durability) }.decide(asked).or_reject()?;
         let (found, mut kept) = (env.replica.engine.find(key), None);
-        // Even a tombstone takes memory if its key is new here.
-        if env.replica.pressure() == Pressure::Last && found.outline.is_none() {
-            return Err(Rejection::OutOfMemory.into());
-        }
         let version = version::new((key, &found), write, checked, (loaded, &mut kept), env)?;
         let at = open.unwrap_or_else(|| {
             self.open.push(Draft::new((request, write), checked, std::mem::take(&mut self.last_size), env));

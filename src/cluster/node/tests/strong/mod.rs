@@ -1,6 +1,7 @@
 //! One scenario for each rule of strong keyspaces. It runs as it is, and again with the bug that breaks the rule.
 
 mod backups;
+mod caches;
 mod calls;
 mod checkpoints;
 mod disks;

@@ -205,17 +205,21 @@ fn a_retry_and_the_renewal_of_a_lease_do_not_wait_for_compaction() {
     assert_eq!(cluster.act(1, lease("me")), "applied");
     let pop = cluster.batch_of(&["LPOP jobs"]);
     let first = cluster.replies(1, &lanes(), &pop);
+    cluster.set_string("filler", 4000);
+    cluster.set_free(&[1, 2, 3], 999);
+    cluster.pass(2000);
     // Compaction cannot look at what is not synced, so the allowance is not renewed.
     cluster.host(1).is_stalled = true;
-    cluster.set_free(&[1], 10_000);
-    while cluster.node(1).engine().writable_bytes() != Some(0) {
-        cluster.set_string("filler", 4000);
+    while cluster.node(1).engine().write_allowance().is_none_or(|allowance| allowance.bytes > 0) {
+        let rewrite = cluster.command(Condition::Always, Action::Expire(60_000));
+        let id = cluster.begin_of(1, b"filler", &rewrite);
+        assert_eq!(cluster.answer(id), "applied");
     }
     let delete = cluster.command(Condition::Always, Action::Delete);
     let waiting = cluster.begin_of(1, b"filler", &delete);
     assert_eq!(cluster.replies(1, &lanes(), &Write { attempt: 1, ..pop }), first);
     assert_eq!(cluster.act(1, lease("")), "applied");
-    assert!(!cluster.results.contains_key(&waiting));
+    assert_eq!(cluster.results.get(&waiting), None);
     cluster.host(1).is_stalled = false;
     assert_eq!(cluster.answer(waiting), "applied");
 }

@@ -16,6 +16,7 @@ use crate::pending::{Event, RowId, Task};
 use crate::upkeep::{bulk, restored};
 use gtstore_engine::{LEAVES, Loaded};
 use gtstore_protocol::limits::LISTED_KEYS_MAX;
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::types::{Fence, Key, NodeId, Shard};
 use gtstore_protocol::version::Object;
 use gtstore_protocol::wire::peer::{CompareReply, Listed, PeerReply, PeerRequest, Place, TransferRole};
@@ -324,7 +325,7 @@ impl Exchange {
         }
         let mut merged = 0;
         for (key, object) in entries {
-            if env.replica.takes_copy(object, durability) {
+            if env.replica.takes_copy((shard, key), object, durability) {
                 self.drop_stale(shard, key, env);
                 env.replica.merge_copy(shard, key, object, durability);
                 merged += 1;
@@ -372,7 +373,7 @@ impl Exchange {
             }
         }
         offered.drain(..if taken == 0 { offered.len() } else { taken.min(offered.len()) });
-        if !is_merged && env.replica.engine.is_memory_used_up() {
+        if !is_merged && env.replica.engine.value_pressure() >= Pressure::Scarce {
             // Skip the keys that are not held here: their values have no room, and their tombstones would free none.
             offered.retain(|key| env.replica.engine.outline(place.shard(), key).is_some());
         }

@@ -14,6 +14,7 @@ use crate::io::Lane;
 use crate::limits::COMPARE_RETRY_MS;
 use crate::view::Shared;
 use gtstore_protocol::limits::{COMPARE_EVERY_MS, COMPARE_PLACES_MAX};
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Epoch, Instant, NodeId, Shard};
 use gtstore_protocol::wire::peer::Place;
@@ -87,8 +88,11 @@ impl Rebuild {
             return;
         }
         // Memory is not freed quickly, so wait longer if it is used up.
-        let wait_ms =
-            if env.replica.engine.is_memory_used_up() { COMPARE_EVERY_MS } else { COMPARE_RETRY_MS };
+        let wait_ms = if env.replica.engine.value_pressure() >= Pressure::Scarce {
+            COMPARE_EVERY_MS
+        } else {
+            COMPARE_RETRY_MS
+        };
         if self.again_at.insert(peer, env.now().after_ms(wait_ms)).is_none() {
             log::warn!(
                 "rebuild: node {peer} has not listed all its keys of {} sectors that may be incomplete; \

@@ -89,12 +89,15 @@ fn clients(cx: &mut Context<'_>) -> Lines {
 
 fn memory(cx: &mut Context<'_>) -> Lines {
     let Memory { max, policy, used, .. } = Memory::of(cx);
+    let (memory, disk) = cx.host.pressures();
     vec![
         format!("used_memory:{used}"),
         format!("used_memory_human:{:.2}M", used as f64 / f64::from(1 << 20)),
         format!("used_memory_rss:{}", cx.host.resident_bytes()),
         format!("maxmemory:{max}"),
         format!("maxmemory_policy:{policy}"),
+        format!("gtstore_memory_stage:{}", memory.name()),
+        format!("gtstore_disk_stage:{}", disk.name()),
     ]
 }
 

@@ -6,9 +6,10 @@ use crate::limits::{CHECKPOINT_KEY_BYTES_MAX, STRONG_SWEEP_STEP_MS, STUCK_AT_ONC
 use crate::replica::ballot_of;
 use crate::requests::strong::redis::orphans::{Orphans, Suspects};
 use gtstore_engine::Outline;
-use gtstore_protocol::limits::{REAPED_AT_ONCE, RECEIPT_MS, STUCK_MS};
+use gtstore_protocol::limits::{REAPED_AT_ONCE, RECEIPT_MS, REQUEST_TTL_MS, STUCK_MS};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::{Ballot, Instant, Key, Shard, Stamp, WallMs};
+use gtstore_protocol::types::{Ballot, Instant, Key, KeyspaceId, Shard, Stamp, WallMs};
+use gtstore_protocol::wire::peer::Envelope;
 use gtstore_values::events::Event;
 use gtstore_values::limits::STRONG_STAMP_AHEAD_MS;
 use gtstore_values::pages::PageName;
@@ -215,7 +216,7 @@ impl DeadKeys {
             return WallMs(u64::MAX);
         };
         let (due, end) =
-            (due_of(sibling.stamp, sibling.expiry, env), sibling.expiry.unwrap_or(WallMs(u64::MAX)));
+            (due_of(shard.0, sibling.stamp, sibling.expiry, env), sibling.expiry.unwrap_or(WallMs(u64::MAX)));
         let is_future = sibling.stamp.wall().0 > self.visited.0.saturating_add(STUCK_MS);
         if !is_future || env.is_planted(Mutant::ReapByStamps) {
             return due;
@@ -231,11 +232,13 @@ impl DeadKeys {
 
 /// When the sweep must look at a key that is written with this stamp and expiry: once a transaction or a lease has held
 /// it for too long, or else once it has expired and its results are no longer kept for retries.
-pub fn first_due(stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> WallMs {
+pub fn first_due(keyspace: KeyspaceId, stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> WallMs {
     let stamp_by_now = stamp.min(Stamp::at(WallMs(env.base.now.wall.0 + STRONG_STAMP_AHEAD_MS)));
     match pins(stamp, env) {
         true => WallMs(stamp.wall().min(env.base.now.wall).0 + STUCK_MS),
-        false => reported_expiry(stamp, expiry, env).unwrap_or_else(|| due_of(stamp_by_now, expiry, env)),
+        false => {
+            reported_expiry(stamp, expiry, env).unwrap_or_else(|| due_of(keyspace, stamp_by_now, expiry, env))
+        }
     }
 }
 
@@ -250,8 +253,13 @@ pub fn pinned_since(outline: &Outline, env: &Env) -> Option<Stamp> {
     outline.winner().map(|sibling| sibling.stamp).filter(|&stamp| pins(stamp, env))
 }
 
-fn due_of(stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> WallMs {
-    expiry.unwrap_or(WallMs(u64::MAX)).max(WallMs(stamp.wall().0 + kept_ms(env) + 1))
+/// When a key that is deleted or expires may be removed. In a cache that is short of room, one without receipts is kept
+/// only as long as a request lives, whose stamp must not fall below the shard's horizon.
+fn due_of(keyspace: KeyspaceId, stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> WallMs {
+    let Some(expiry) = expiry else { return WallMs(u64::MAX) };
+    let is_urgent = env.traffic.usage.has_little_room(keyspace) && !Envelope::may_have_receipts(stamp);
+    let kept_ms = if is_urgent { kept_ms(env).min(REQUEST_TTL_MS.into()) } else { kept_ms(env) };
+    expiry.max(WallMs(stamp.wall().0 + kept_ms + 1))
 }
 
 /// How long a dead key is kept for its receipts, in milliseconds.

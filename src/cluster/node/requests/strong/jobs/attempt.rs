@@ -314,7 +314,7 @@ impl<'a> Attempt<'a> {
         env: &Env,
     ) -> Result<(), Later> {
         // Most disks have space for any frame, which saves adding up the keys.
-        if env.replica.may_propose(STRONG_FRAME_BYTES_MAX) {
+        if self.leader.check_disk(STRONG_FRAME_BYTES_MAX, env).is_ok() {
             return Ok(());
         }
         self.leader.check_disk(used.map(Used::bytes).sum::<usize>() + self.pages.bytes_with_replies(), env)

@@ -7,14 +7,12 @@ use crate::requests::bundle;
 use crate::requests::check::{Checked, check_mirror};
 use crate::requests::noting::About;
 use crate::requests::request::{NotBegun, ReplyTo};
+use crate::space;
 use bytes::{Bytes, BytesMut};
 use gtstore_engine::{Fetched, Loaded};
 use gtstore_protocol::limits::{LONG_STEP_MS, VALUE_BYTES_MAX};
-use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::quorum::{Quorum, select};
-use gtstore_protocol::ring::Slot;
-use gtstore_protocol::types::{Actor, Dot, Instant, Key, NodeId, Room, Shard, Stamp, WallMs};
+use gtstore_protocol::types::{Actor, Dot, Instant, Key, Stamp, WallMs};
 use gtstore_protocol::version::{Content, Context};
 use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_protocol::wire::client::{
@@ -156,13 +154,23 @@ impl Call {
             };
             call.batch = Some(Box::new(Batch::decode(batch).ok_or(Rejection::BadCommand)?));
         }
-        if write.attempt > 0 && command.action.adds_value() && check_room(checked.place.shard(), env).is_err()
-        {
+        let shard = checked.place.shard();
+        let asked = match &command.action {
+            action if action.adds_value() => space::Write::Put,
+            Action::Delete => env.replica.delete_of(checked.key(request.key)),
+            _ => space::Write::Delete { is_new: false },
+        };
+        match env.decide(asked, shard, checked.settings.durability).or_queue() {
             // No owner may run the write now. An earlier attempt may have run, though, and its receipt may hold a
             // popped element. Reading that takes no room.
-            call.checked.only_recalls = true;
-        } else {
-            check_room_for(&command.action, request.key, checked, env)?;
+            Err(_)
+                if write.attempt > 0
+                    && asked == space::Write::Put
+                    && env.shortage_of_owners(shard).is_some() =>
+            {
+                call.checked.only_recalls = true;
+            }
+            admitted => admitted?,
         }
         call.operation = Some(Operation { id: write.op, stamp: write.stamp, command, ttl_ms: write.ttl_ms });
         call.may_be_applied = write.attempt > 0 && !call.is_read();
@@ -417,41 +425,6 @@ pub fn read_local(
     to.note(env, || About::key("get", checked.place.keyspace, key).answered(&reply));
     to.send(reply, env);
     Ok(())
-}
-
-/// Checks that this node, and a majority of the key's owners, have the disk space and the memory for a write.
-#[inline]
-fn check_room_for(action: &Action, key: &[u8], checked: &Checked, env: &Env) -> Result<(), Rejection> {
-    let adds_value = action.adds_value();
-    env.replica.check_space(!adds_value, checked.settings.durability)?;
-    if adds_value {
-        return check_room(checked.place.shard(), env);
-    }
-    // Even a delete of an absent key takes memory, because its result is stored for a retry.
-    let is_refused = env.replica.pressure() == Pressure::Last
-        && *action == Action::Delete
-        && !env.replica.engine.has(checked.key(key));
-    if is_refused { Err(Rejection::OutOfMemory) } else { Ok(()) }
-}
-
-/// Refuses a new value unless a majority of the owners has disk space and memory. Once proposed, it could not be
-/// taken back.
-pub fn check_room(shard: Shard, env: &Env) -> Result<(), Rejection> {
-    let holders = || env.base.view.slots_of(shard).iter().map(Slot::holder);
-    let lacks_room = |&node: &NodeId| {
-        let heartbeat = env.peers.heartbeat(node);
-        heartbeat.vitals.room != Room::Enough || heartbeat.lacks_memory
-    };
-    let Some(node) = holders().find(lacks_room) else { return Ok(()) };
-    let is_fit = |slot: &Slot| env.reaches(slot.holder()) && !lacks_room(&slot.holder());
-    let majority = Quorum::majority(env.base.view.copies_of(shard.0), env.base.options.planted);
-    if majority.lack(select(env.base.view.slots_of(shard), is_fit)) == 0 {
-        Ok(())
-    } else if env.peers.heartbeat(node).lacks_memory {
-        Err(Rejection::OutOfMemory)
-    } else {
-        Err(Rejection::DiskFull { node })
-    }
 }
 
 /// Why a get has no value to show, although the key has one.

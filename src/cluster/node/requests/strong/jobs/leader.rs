@@ -13,6 +13,8 @@ use crate::requests::strong::redis::claims::Claims;
 use crate::requests::strong::redis::long::LongSteps;
 use crate::requests::strong::redis::mirrors::{MirrorDrafts, MirrorJournal};
 use crate::requests::strong::redis::waiters::Waiters;
+use crate::space::{Verdict, Write};
+use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{KeyspaceId, SectorId, Shard, Term};
 use gtstore_protocol::wire::peer::{Entry, Led, Step};
 use gtstore_values::events::Event;
@@ -102,11 +104,11 @@ impl Leader {
     /// term would end, and the other jobs of that proposal would not learn their outcome.
     #[inline]
     pub fn check_disk(&self, bytes: usize, env: &Env) -> Result<(), Later> {
-        let drafted: usize = self.flights.drafts.iter().map(|&id| self.flights[id].bytes).sum();
-        match env.replica.may_propose(drafted + bytes) {
-            true => Ok(()),
-            false if env.replica.may_propose_soon(bytes) => Err(Later::Space),
-            false => Err(Later::DiskFull),
+        let drafted_bytes = self.flights.drafts.iter().map(|&id| self.flights[id].bytes).sum();
+        match env.replica.figures(Durability::Sync).decide(Write::Proposal { bytes, drafted_bytes }) {
+            Verdict::Go => Ok(()),
+            Verdict::Wait | Verdict::Evict => Err(Later::Space),
+            Verdict::Refuse(_) => Err(Later::DiskFull),
         }
     }
 

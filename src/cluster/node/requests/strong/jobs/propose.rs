@@ -121,7 +121,7 @@ impl Leader {
             if open.is_changed {
                 open.register.drop_receipts(rules.time);
                 let (stamp, expiry) = frame.add_with((sector, ballot, key), |out| open.register.seal(out));
-                let due = first_due(stamp, expiry, env);
+                let due = first_due(cell.shard.0, stamp, expiry, env);
                 lead.dead.due = lead.dead.due.min(due);
                 if flight.kind == Kind::Hold && due < WallMs(u64::MAX) {
                     flight.dues.push((sector, due));

@@ -9,9 +9,9 @@
 //! | prepared | reads get the old value, and writes are refused |
 //! | nothing | reads get the old value. Writes wait, and abort the run once it is old or its node is gone |
 
-use super::call::check_room;
 use crate::env::Env;
 use crate::limits::{INQUIRY_AGAIN_MS, LOCK_ASK_READ_MS, LOCK_ASK_WRITE_MS, STEP_MS};
+use crate::space::Write;
 use gtstore_protocol::limits::REQUEST_TTL_MS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ConnId, Instant, KeyspaceId, Shard, Stamp};
@@ -92,8 +92,7 @@ impl StepCall {
             step => (matches!(step, Step::Peek(_)), false),
         };
         if adds_bytes {
-            env.replica.check_space(false, env.base.view.durability(shard.0))?;
-            check_room(shard, env)?;
+            env.decide(Write::Put, shard, env.base.view.durability(shard.0)).or_queue()?;
         }
         let waits_until = env.now().after_ms(request.wait_ms.min(REQUEST_TTL_MS_MAX).into());
         // The coordinator repeats all other steps, and each repeat extends the deadline.

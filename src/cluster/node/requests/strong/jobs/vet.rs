@@ -2,16 +2,16 @@
 //! links must not be crowded with large values. A fast path skips most of this while no keyspace is bounded, sealed or
 //! being deleted, and no large proposal is in flight.
 
-use super::call::{Behind, check_room};
+use super::call::Behind;
 use super::ids::JobId;
 use super::job::{Job, Later, Work};
 use super::step::StepRequester;
 use crate::env::Env;
 use crate::requests::strong::Strong;
-use crate::traffic::Level;
+use crate::space::{Figures, Level, Shortage, Verdict, Write};
 use gtstore_protocol::limits::links::WHOLE_BYTES_MAX;
 use gtstore_protocol::limits::{LARGE_IN_FLIGHT_BYTES_MAX, VALUE_BYTES_MAX};
-use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::memory::Pressure;
 use gtstore_protocol::wire::client::{Action, Rejection};
 use gtstore_protocol::wire::peer::{Step, StepReply};
 use gtstore_values::register::Rules;
@@ -35,7 +35,7 @@ impl Strong {
         }
         let Cautions { has_draining, has_large } = self.cautions;
         let is_plain = !has_draining && !has_large && !env.base.seals.is_any_standing;
-        let has_space = env.replica.engine.writable_bytes().is_none();
+        let has_space = env.replica.disk_figures().pressure == Pressure::Ample;
         if is_plain && has_space && env.table().is_none_or(|table| table.limits.is_empty()) {
             return Some(*rules);
         }
@@ -68,11 +68,15 @@ impl Strong {
             return None;
         }
         let redis_bytes_max = table.limits_of(keyspace).string_bytes_max(table.profile);
-        let gauge = env.traffic.usage.gauges.get(&keyspace);
-        let level = gauge.map_or(Level::Room, |it| it.level(flights.bytes(|of| of == keyspace) as u64));
-        let mut waits = level == Level::Behind
-            && job.has_action(Action::adds_value)
-            && !env.is_planted(Mutant::BoundByHandAlone);
+        let is_weighed = env.traffic.usage.gauges.contains_key(&keyspace);
+        let coming_bytes = || flights.bytes(|of| of == keyspace) as u64;
+        let level = env.traffic.usage.level(keyspace, coming_bytes, env.base.options.planted);
+        // The job has passed the disk's backlog when it was queued.
+        let figures =
+            Figures { level, is_behind: false, ..env.figures(job.shard, env.base.view.durability(keyspace)) };
+        let verdict =
+            if job.has_action(Action::adds_value) { figures.decide(Write::Put) } else { Verdict::Go };
+        let mut waits = matches!(verdict, Verdict::Wait | Verdict::Evict);
         if self.cautions.has_large && !job.is_read() {
             // A small write passes the largest proposal, on the links too, and their queues have room for that one.
             let bytes = flights.bytes(|_| true);
@@ -80,13 +84,15 @@ impl Strong {
             (self.cautions.has_large, waits) =
                 (bytes > VALUE_BYTES_MAX, waits || ahead_bytes > LARGE_IN_FLIGHT_BYTES_MAX);
         }
-        let writable = env.replica.engine.writable_bytes().filter(|_| job.waits_for_compaction());
-        waits |= writable.is_some_and(|writable| flights.bytes(|_| true) as u64 >= writable);
-        // Two kinds of write pass here although the keyspace is full: a Redis batch, whose commands are refused one by
-        // one, and a retry, which may only need its stored result.
-        let adds_value = |action: &Action| action.adds_value() && !matches!(action, Action::Redis { .. });
-        if level == Level::Full && job.has_action(adds_value) && !job.work.may_be_applied() {
-            self.jobs.remove(id)?.refuse(Rejection::KeyspaceFull, &mut self.stepped, env);
+        waits |= job.waits_for_compaction()
+            && figures.decide(Write::Job { bytes_in_flight: flights.bytes(|_| true) }) == Verdict::Wait;
+        // Two kinds of write pass here although they have no room: a Redis batch in a full keyspace, whose commands are
+        // refused one by one, and a retry, which may only need its stored result.
+        if let Verdict::Refuse(shortage) = verdict
+            && !(shortage == Shortage::Bound && job.has_action(|it| matches!(it, Action::Redis { .. })))
+            && !job.work.may_be_applied()
+        {
+            self.jobs.remove(id)?.refuse(shortage.into(), &mut self.stepped, env);
             return None;
         }
         if waits {
@@ -94,7 +100,7 @@ impl Strong {
             self.put_off(id, Later::Pause, env);
             return None;
         }
-        if gauge.is_some() && job.serves_client() && !job.has_several_keys() {
+        if is_weighed && job.serves_client() && !job.has_several_keys() {
             env.note_use(job.shard, &job.key);
         }
         Some(Rules { redis_bytes_max, is_full: level == Level::Full, ..*rules })
@@ -157,7 +163,7 @@ impl Job {
     /// Refuses a job whose changes do not fit on the disk. After `DiskFull`, a transaction's coordinator asks the next
     /// owner, which starts an election. So if no majority has space, the coordinator gets `Overloaded` instead.
     pub fn refuse_for_space(&self, stepped: &mut Vec<(StepRequester, StepReply)>, env: &mut Env) {
-        let stays = matches!(self.work, Work::Step(_)) && check_room(self.shard, env).is_err();
+        let stays = matches!(self.work, Work::Step(_)) && env.shortage_of_owners(self.shard).is_some();
         self.refuse(
             if stays { Rejection::Overloaded } else { Rejection::DiskFull { node: env.me() } },
             stepped,

@@ -6,9 +6,9 @@ use super::long::long_limits;
 use crate::env::Env;
 use crate::limits::PROPOSED_COPIES;
 use crate::requests::strong::jobs::attempt::{Asked, Attempt, Reached, Scope};
-use crate::requests::strong::jobs::call::check_room;
 use crate::requests::strong::jobs::job::{Job, JobParts, Later, Work};
 use crate::requests::strong::jobs::leader::{Leader, Needs, RunResult, wait_for_time};
+use crate::space::{Verdict, Write};
 use gtstore_values::limits::REDIS_RUNS_BYTES;
 use gtstore_values::register::{Ran, Rules, reply_key};
 use gtstore_values::runs::{BatchKey, KeyAccess};
@@ -26,7 +26,7 @@ impl Leader {
             // A reply register costs less than sending the rest of the batch again. But pops find their pages one after
             // the other, and the whole batch runs again after each wait for one. And a full disk needs small frames.
             let has_room =
-                env.replica.engine.writable_bytes().is_none() && check_room(scope.home, env).is_ok();
+                env.decide(Write::Optional, scope.home, call.checked.settings.durability) == Verdict::Go;
             batch.may_outgrow_receipt = rules.has_reply_registers && !call.is_cold && has_room;
             batch.line_up(|key, awaited, waiter| self.waiters.ahead_of(keyspace, awaited, key, waiter, env));
         }

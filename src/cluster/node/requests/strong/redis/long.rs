@@ -47,8 +47,7 @@ impl LongSteps {
 pub fn long_limits(env: &Env) -> Option<StepLimits> {
     let memory = env.replica.memory_figures();
     let free = memory.budget_bytes.saturating_sub(memory.used_bytes + memory.cache_bytes);
-    let disk = env.replica.disk_figures();
-    let disk_free = disk.free.map_or(u64::MAX, |free| free.saturating_sub(disk.reserve));
+    let disk_free = env.replica.put_bytes().unwrap_or(u64::MAX);
     let bytes = (free / LONG_STEP_COPIES).min(disk_free / LONG_STEP_DISK_COPIES);
     let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
     StepLimits::long(env.base.view.level(), bytes.min(env.base.options.step_bytes))

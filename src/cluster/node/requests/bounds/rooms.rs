@@ -1,0 +1,159 @@
+//! Works out how much room this node has for each of its *caches*, the keyspaces that evict, and tells their leaders
+//! (`docs/design/space.md`, "Caches"). It evicts nothing itself.
+
+use crate::env::Env;
+use crate::io::Lane;
+use crate::limits::{BOUND_STEP_PERCENT, CACHE_ROOM_LOOK_MS, CAPACITY_KEPT_MS, CROWDED_MS_MAX};
+use crate::space::caches::Resource;
+use crate::traffic::scaled;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::{Durability, Level};
+use gtstore_protocol::types::{Instant, KeyspaceId};
+use gtstore_protocol::wire::peer::{CacheRoom, PeerRequest};
+use gtstore_values::limits::PAGE_BYTES;
+use std::collections::BTreeMap;
+
+const AMPLE: CacheRoom = CacheRoom { bytes_max: u64::MAX, is_crowded: false };
+
+#[derive(Debug, Default)]
+pub(super) struct Rooms {
+    look_at: Instant,
+    /// For each cache of which this node owns shards: how many it owns, and how many there are.
+    pub(super) owned: BTreeMap<KeyspaceId, (u64, u64)>,
+    /// The last report for each cache that has little room.
+    told: BTreeMap<KeyspaceId, CacheRoom>,
+    crowded_since: Option<Instant>,
+    /// The disk's largest capacity in the last period and in the present one, and when the present one ends.
+    capacities: ([u64; 2], Instant),
+}
+
+/// The part of a cache that this node holds.
+struct Part {
+    keyspace: KeyspaceId,
+    /// Its keys and pages.
+    entries: u64,
+    /// Its bytes, as they count toward a bound.
+    bytes: u64,
+    is_in_memory: bool,
+    /// The room for the part, in such bytes.
+    room: CacheRoom,
+}
+
+impl Rooms {
+    /// Reports the rooms that have changed much, and all small ones if that `is_due`.
+    pub(super) fn tell(&mut self, is_due: bool, env: &mut Env) {
+        if !is_due && (self.owned.is_empty() || env.now() < self.look_at) {
+            return;
+        }
+        self.look_at = env.now().after_ms(CACHE_ROOM_LOOK_MS);
+        self.told.retain(|keyspace, _| self.owned.contains_key(keyspace));
+        let parts = self.measure(env);
+        let may_hold = self.may_hold_puts(parts.iter().any(|part| part.room.is_crowded), env);
+        for part in parts {
+            let is_crowded = part.room.is_crowded && may_hold;
+            let is_small = is_crowded || part.room.bytes_max / 2 <= part.bytes;
+            let room = if is_small {
+                CacheRoom { bytes_max: self.for_whole(&part, env), is_crowded }
+            } else {
+                AMPLE
+            };
+            let told = self.told.get(&part.keyspace).copied().unwrap_or(AMPLE);
+            let has_changed = room.is_crowded != told.is_crowded
+                || room.bytes_max.abs_diff(told.bytes_max) > told.bytes_max / 100 * BOUND_STEP_PERCENT;
+            if has_changed || is_due && is_small {
+                self.told.insert(part.keyspace, room);
+                send(part.keyspace, room, env);
+            }
+        }
+    }
+
+    /// When to look again even if no input comes. While puts wait, none may.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.crowded_since
+            .filter(|&since| self.look_at < since.after_ms(CROWDED_MS_MAX))
+            .map(|_| self.look_at)
+    }
+
+    /// The caches' parts, each with the least room that the disk or the memory has for it.
+    fn measure(&mut self, env: &Env) -> Vec<Part> {
+        let (replica, engine) = (&env.replica, &env.replica.engine);
+        let (keys, (_, stored_bytes), held) = (engine.key_counts().0.max(1), engine.size(), engine.memory());
+        let part_of = |&keyspace: &KeyspaceId| {
+            let weight = engine.whole_weight(keyspace);
+            let entries = keys.min(weight.keys + weight.page_bytes / PAGE_BYTES as u64);
+            let is_in_memory = env.base.view.durability(keyspace) == Durability::Memory;
+            Part { keyspace, entries, bytes: weight.bytes, is_in_memory, room: AMPLE }
+        };
+        let mut parts: Vec<Part> = self.owned.keys().map(part_of).collect();
+        if let Some(capacity) = engine.capacity_bytes().filter(|_| !env.is_planted(Mutant::EvictByBoundAlone))
+        {
+            let record_bytes = engine.log_bytes().1.saturating_sub(stored_bytes);
+            let size =
+                |it: &Part| (!it.is_in_memory).then(|| it.bytes + scaled(record_bytes, it.entries, keys));
+            share(replica.disk_resource(self.steady(capacity, env.now())), &mut parts, size);
+        }
+        if let Some(memory) = replica.memory_resource().filter(|_| !env.is_planted(Mutant::EvictByBoundAlone))
+        {
+            let key_bytes = held.index_bytes.saturating_sub(held.value_bytes + held.dead_bytes);
+            let values = |it: &Part| if it.is_in_memory { it.bytes } else { 0 };
+            share(memory, &mut parts, |it| Some(values(it) + scaled(key_bytes, it.entries, keys)));
+        }
+        share(replica.value_resource(), &mut parts, |it| it.is_in_memory.then_some(it.bytes));
+        parts
+    }
+
+    /// The largest capacity that the disk has had of late.
+    fn steady(&mut self, capacity: u64, now: Instant) -> u64 {
+        let ([last, present], ends_at) = &mut self.capacities;
+        if now >= *ends_at {
+            (*last, *present, *ends_at) = (*present, 0, now.after_ms(CAPACITY_KEPT_MS));
+        }
+        *present = capacity.max(*present);
+        (*present).max(*last)
+    }
+
+    /// Whether this node may have puts wait. One that has been away is crowded by keys that are long gone elsewhere,
+    /// and the others do not wait for its repair.
+    fn may_hold_puts(&mut self, is_crowded: bool, env: &Env) -> bool {
+        self.crowded_since = is_crowded.then(|| self.crowded_since.unwrap_or(env.now()));
+        !env.is_behind && self.crowded_since.is_some_and(|since| env.now() < since.after_ms(CROWDED_MS_MAX))
+    }
+
+    /// The size of the whole cache at which this node's part has its room.
+    fn for_whole(&self, part: &Part, env: &Env) -> u64 {
+        let counted = env.traffic.usage.gauges.get(&part.keyspace).and_then(|gauge| gauge.counted_bytes());
+        match (counted, self.owned.get(&part.keyspace)) {
+            (_, Some(&(owned, all))) if owned == all => part.room.bytes_max,
+            // The keys may crowd in a few sectors, so their bytes say more than the number of sectors.
+            (Some(bytes), _) if part.bytes > 0 => {
+                scaled(part.room.bytes_max, bytes.max(part.bytes), part.bytes)
+            }
+            (_, Some(&(owned, all))) => scaled(part.room.bytes_max, all, owned),
+            (_, None) => u64::MAX,
+        }
+    }
+}
+
+/// Lowers the room of each part to what it gets of a resource. `size_of` says what a part takes, if it uses that.
+fn share(resource: Resource, parts: &mut [Part], size_of: impl Fn(&Part) -> Option<u64>) {
+    let sizes: Vec<u64> = parts.iter().filter_map(&size_of).collect();
+    let (size_max, is_crowded) = (resource.cache_bytes_max(&sizes), resource.is_crowded(&sizes));
+    for part in parts {
+        let Some(size) = size_of(part) else { continue };
+        let bytes_max = if size == 0 { size_max } else { scaled(part.bytes, size_max, size) };
+        part.room = CacheRoom {
+            bytes_max: bytes_max.min(part.room.bytes_max),
+            is_crowded: is_crowded || part.room.is_crowded,
+        };
+    }
+}
+
+fn send(keyspace: KeyspaceId, room: CacheRoom, env: &mut Env) {
+    let Env { base, peers, traffic, .. } = env;
+    traffic.usage.note_room(keyspace, base.view.me(), room, base.now.mono);
+    if base.view.level() >= Level::TWELVE {
+        for peer in peers.all().filter(|&peer| peers.has_link(peer, Lane::Foreground)) {
+            base.notify(peer, Lane::Foreground, PeerRequest::CacheRoom { keyspace, room });
+        }
+    }
+}

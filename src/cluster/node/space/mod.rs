@@ -1,0 +1,246 @@
+//! Decides whether a write has room: on the disk, in memory, and within its keyspace's bound (`docs/design/space.md`).
+//!
+//! | file | owns |
+//! |---|---|
+//! | this one | [`Figures::decide`], the one function that decides |
+//! | [`caches`] | how much of the disk and the memory the keyspaces that evict may take |
+//!
+//! Both are pure. `replica/space.rs` gathers this node's figures, and `Env::decide` adds the keyspace's and its owners'.
+
+pub mod caches;
+#[cfg(test)]
+mod tests;
+
+use gtstore_engine::WriteAllowance;
+use gtstore_protocol::memory::Pressure::{self, Last, Scarce, Short};
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::client::Rejection;
+use gtstore_protocol::wire::peer::Refusal;
+
+/// A Paxos proposal of up to this many bytes may use the last free space. It may be the delete that frees more.
+const SMALL_FRAME_BYTES: usize = 64 << 10;
+/// How often a new leader's recovery logs a frame: to adopt it, and to apply it. A plain `Accept` is logged as often
+/// at most: when it is proposed, and when a new leader writes it again.
+pub const RECOVERY_COPIES: u64 = 2;
+/// How often a held frame is logged at most: once when it is proposed, and again by a recovery.
+pub const HELD_COPIES: u64 = 1 + RECOVERY_COPIES;
+/// A leader proposes a frame only if it has space for this many copies. That is more than a vote needs, so that an
+/// owner with a little less space agrees too.
+const LEADER_COPIES: u64 = HELD_COPIES + 1;
+
+/// What asks for room.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Write {
+    /// A client's write that adds data: at its coordinator or leader, at another owner, or as a hint.
+    Put,
+    /// A client's write that adds none, such as a delete or a pop. Its tombstone takes memory if the key is new here.
+    Delete { is_new: bool },
+    /// A client's strong write that is about to run, behind proposals of this many bytes.
+    Job { bytes_in_flight: usize },
+    /// The changes of a job, which the leader is about to add to a proposal of `drafted_bytes`.
+    Proposal { bytes: usize, drafted_bytes: usize },
+    /// Bytes that only save time, and that a write can do without.
+    Optional,
+    /// A value from a move, a hint or a repair.
+    Copy,
+    /// A tombstone from a move, a hint or a repair.
+    Tombstone { is_new: bool },
+    /// A vote on a frame.
+    Vote(Vote),
+    /// A vote that stores no key, such as a promise or a checkpoint.
+    Promise,
+}
+
+/// What a vote on a frame would take.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Vote {
+    pub bytes: usize,
+    /// How often the frame may be logged.
+    pub copies: u64,
+    /// Whether the frame's values are larger than those that they replace here.
+    pub adds_bytes: bool,
+    /// Whether it takes more memory for long.
+    pub adds_memory: bool,
+    /// Whether the other owners that are up and have room form a majority.
+    pub is_spare: bool,
+    pub haste: Haste,
+}
+
+/// What may depend on a frame.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Haste {
+    /// Only writes, which can be tried again.
+    #[default]
+    Writes,
+    /// A read, or the renewal of a lease.
+    Reads,
+    /// A new leader, which serves nothing until it has finished the frames of earlier terms.
+    Recovery,
+}
+
+/// What becomes of a write.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Verdict {
+    Go,
+    /// It must wait for the disk, for compaction, or until the writes in flight are counted.
+    Wait,
+    /// It must wait until keys have been evicted, and have given their room back.
+    Evict,
+    Refuse(Shortage),
+}
+
+/// What a refused write lacks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Shortage {
+    Disk(NodeId),
+    Memory,
+    Bound,
+}
+
+/// How a keyspace stands to its bound, and to the room that its owners leave to caches.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Level {
+    #[default]
+    Room,
+    /// The writes in flight may fill the keyspace.
+    Filling,
+    /// Evictions have to catch up.
+    Evicting,
+    Full,
+}
+
+/// All that the decision goes by.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Figures {
+    pub node: NodeId,
+    pub disk: Pressure,
+    /// The stage of the memory. For a `memory` keyspace it is that of the limit on values, if that is higher.
+    pub memory: Pressure,
+    /// The free bytes of the disk; `None` if its size is unknown.
+    pub free_bytes: Option<u64>,
+    /// The bytes that the compaction under way will add to those.
+    pub freeing_bytes: u64,
+    pub allowance: Option<WriteAllowance>,
+    /// Whether a write has found the disk full.
+    pub is_full: bool,
+    /// Whether too many records wait for the disk.
+    pub is_behind: bool,
+    pub level: Level,
+    /// What a majority of a strong key's owners lacks for a put.
+    pub owners: Option<Shortage>,
+    /// Whether caches are giving room back.
+    pub is_evicting: bool,
+}
+
+impl Figures {
+    /// Decides on a write.
+    #[inline(always)]
+    pub fn decide(&self, write: Write) -> Verdict {
+        let disk_full = Verdict::Refuse(Shortage::Disk(self.node));
+        let is_allowed = |bytes: usize| self.allowance.is_none_or(|it| (bytes as u64) < it.bytes);
+        let fits = |bytes: usize, copies: u64, more: u64| {
+            bytes <= SMALL_FRAME_BYTES
+                || self.free_bytes.is_none_or(|free| bytes as u64 * copies <= free + more)
+        };
+        match write {
+            Write::Put | Write::Delete { .. } | Write::Vote(_) | Write::Promise if self.is_behind => {
+                Verdict::Wait
+            }
+            Write::Job { bytes_in_flight } => go_or_wait(is_allowed(bytes_in_flight)),
+            Write::Proposal { bytes, drafted_bytes } if fits(drafted_bytes + bytes, LEADER_COPIES, 0) => {
+                Verdict::Go
+            }
+            Write::Proposal { bytes, .. } if fits(bytes, LEADER_COPIES, self.freeing_bytes) => Verdict::Wait,
+            Write::Proposal { .. } => disk_full,
+            Write::Optional => go_or_wait(self.allowance.is_none() && self.owners.is_none()),
+            _ if self.is_full => disk_full,
+            Write::Put => match (self.lack(Some(Short), Some(Short)).or(self.owners), self.level) {
+                (Some(_), _) if self.is_evicting => Verdict::Evict,
+                (Some(shortage), _) => Verdict::Refuse(shortage),
+                (None, Level::Full) => Verdict::Refuse(Shortage::Bound),
+                (None, Level::Evicting) => Verdict::Evict,
+                (None, Level::Filling) => Verdict::Wait,
+                (None, Level::Room) => Verdict::Go,
+            },
+            Write::Delete { is_new } => self.go_below(None, is_new.then_some(Last)),
+            Write::Copy => self.go_below(Some(Scarce), Some(Scarce)),
+            Write::Tombstone { is_new: true } => self.go_below(Some(Last), Some(Last)),
+            Write::Tombstone { is_new: false } => go_or_wait(is_allowed(0)),
+            Write::Vote(vote) if !fits(vote.bytes, vote.copies, 0) => disk_full,
+            Write::Vote(Vote { haste: Haste::Recovery, .. }) | Write::Promise => Verdict::Go,
+            Write::Vote(vote) => {
+                // An owner that is not needed stops early. It keeps its room for the day on which it is.
+                let from = if vote.is_spare { Scarce } else { Last };
+                let can_wait = vote.haste == Haste::Writes || vote.is_spare || self.disk == Last;
+                match self.lack(vote.adds_bytes.then_some(from), vote.adds_memory.then_some(from)) {
+                    Some(shortage) => Verdict::Refuse(shortage),
+                    None => go_or_wait(!(can_wait && self.allowance.is_some_and(|it| it.is_overdrawn))),
+                }
+            }
+        }
+    }
+
+    /// Whether the size of a frame's values, and who else could store them, can matter to a vote.
+    #[inline]
+    pub fn is_pressed(&self) -> bool {
+        self.disk.max(self.memory) >= Scarce || self.allowance.is_some_and(|it| it.is_overdrawn)
+    }
+
+    /// What a write lacks that is refused from these stages on.
+    #[inline(always)]
+    fn lack(&self, disk: Option<Pressure>, memory: Option<Pressure>) -> Option<Shortage> {
+        if memory.is_some_and(|from| self.memory >= from) {
+            return Some(Shortage::Memory);
+        }
+        disk.is_some_and(|from| self.disk >= from).then_some(Shortage::Disk(self.node))
+    }
+
+    #[inline(always)]
+    fn go_below(&self, disk: Option<Pressure>, memory: Option<Pressure>) -> Verdict {
+        self.lack(disk, memory).map_or(Verdict::Go, Verdict::Refuse)
+    }
+}
+
+#[inline(always)]
+fn go_or_wait(may_go: bool) -> Verdict {
+    if may_go { Verdict::Go } else { Verdict::Wait }
+}
+
+impl Verdict {
+    /// The answer to a client whose write has no queue to wait in.
+    #[inline]
+    pub fn or_reject(self) -> Result<(), Rejection> {
+        match self {
+            Self::Go => Ok(()),
+            Self::Wait | Self::Evict => Err(Rejection::Overloaded),
+            Self::Refuse(shortage) => Err(shortage.into()),
+        }
+    }
+
+    /// The answer to a peer.
+    #[inline]
+    pub fn or_refuse(self) -> Result<(), Refusal> {
+        match self {
+            Self::Go => Ok(()),
+            Self::Wait | Self::Evict => Err(Refusal::Overloaded),
+            Self::Refuse(_) => Err(Refusal::Full),
+        }
+    }
+
+    /// Whether a strong write may join its leader's queue. It waits there for evictions, and meets the keyspace's bound
+    /// when it runs.
+    #[inline]
+    pub fn or_queue(self) -> Result<(), Rejection> {
+        if self == Self::Evict { Ok(()) } else { self.or_reject() }
+    }
+}
+
+impl From<Shortage> for Rejection {
+    fn from(shortage: Shortage) -> Self {
+        match shortage {
+            Shortage::Disk(node) => Self::DiskFull { node },
+            Shortage::Memory => Self::OutOfMemory,
+            Shortage::Bound => Self::KeyspaceFull,
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The table of `docs/design/space.md`, row by row.
+
+use super::*;
+use Pressure::{Ample, Tight};
+
+const NODE: NodeId = NodeId(7);
+const STAGES: [Pressure; 5] = [Ample, Tight, Short, Scarce, Last];
+
+fn ample() -> Figures {
+    Figures { node: NODE, ..Figures::default() }
+}
+
+fn growing(is_spare: bool) -> Write {
+    Write::Vote(Vote { adds_bytes: true, adds_memory: true, is_spare, ..Vote::default() })
+}
+
+#[test]
+fn each_kind_of_write_is_refused_from_its_stage_on_and_the_refusal_names_the_shortage() {
+    let recovery = Vote { adds_bytes: true, adds_memory: true, haste: Haste::Recovery, ..Vote::default() };
+    for (write, by_disk, by_memory) in [
+        (Write::Put, Some(Short), Some(Short)),
+        (Write::Copy, Some(Scarce), Some(Scarce)),
+        (growing(true), Some(Scarce), Some(Scarce)),
+        (growing(false), Some(Last), Some(Last)),
+        (Write::Tombstone { is_new: true }, Some(Last), Some(Last)),
+        (Write::Delete { is_new: true }, None, Some(Last)),
+        (Write::Delete { is_new: false }, None, None),
+        (Write::Tombstone { is_new: false }, None, None),
+        (Write::Vote(Vote { is_spare: true, ..Vote::default() }), None, None),
+        (Write::Vote(recovery), None, None),
+        (Write::Promise, None, None),
+    ] {
+        for stage in STAGES {
+            let expected = |from: Option<Pressure>, shortage| match from.is_some_and(|from| stage >= from) {
+                true => Verdict::Refuse(shortage),
+                false => Verdict::Go,
+            };
+            let verdicts = [Figures { disk: stage, ..ample() }, Figures { memory: stage, ..ample() }]
+                .map(|it| it.decide(write));
+            let expected = [expected(by_disk, Shortage::Disk(NODE)), expected(by_memory, Shortage::Memory)];
+            assert_eq!(verdicts, expected, "{write:?} at {stage:?}");
+        }
+        assert_eq!(Figures { is_full: true, ..ample() }.decide(write), Verdict::Refuse(Shortage::Disk(NODE)));
+    }
+}
+
+#[test]
+fn a_put_waits_for_caches_whichever_limit_it_meets() {
+    let owners = Some(Shortage::Disk(NodeId(2)));
+    for (figures, shortage) in [
+        (Figures { disk: Short, ..ample() }, Shortage::Disk(NODE)),
+        (Figures { memory: Short, ..ample() }, Shortage::Memory),
+        (Figures { owners, ..ample() }, Shortage::Disk(NodeId(2))),
+    ] {
+        assert_eq!(figures.decide(Write::Put), Verdict::Refuse(shortage));
+        assert_eq!(Figures { is_evicting: true, ..figures }.decide(Write::Put), Verdict::Evict);
+    }
+    let at = |level| Figures { level, is_evicting: true, ..ample() }.decide(Write::Put);
+    assert_eq!(
+        [Level::Room, Level::Filling, Level::Evicting, Level::Full].map(at),
+        [Verdict::Go, Verdict::Wait, Verdict::Evict, Verdict::Refuse(Shortage::Bound)]
+    );
+}
+
+#[test]
+fn writes_wait_for_compaction_but_a_vote_that_a_read_needs_waits_only_at_the_last_stage() {
+    let allowance = |bytes, is_overdrawn| Some(WriteAllowance { bytes, is_overdrawn });
+    let figures = Figures { disk: Scarce, allowance: allowance(100, false), ..ample() };
+    let jobs = [99, 100].map(|bytes_in_flight| figures.decide(Write::Job { bytes_in_flight }));
+    assert_eq!(jobs, [Verdict::Go, Verdict::Wait]);
+
+    let overdrawn = Figures { allowance: allowance(0, true), ..figures };
+    let for_read = Vote { haste: Haste::Reads, ..Vote::default() };
+    assert_eq!(overdrawn.decide(Write::Vote(for_read)), Verdict::Go);
+    assert_eq!(Figures { disk: Last, ..overdrawn }.decide(Write::Vote(for_read)), Verdict::Wait);
+    for write in [
+        Write::Vote(Vote::default()),
+        Write::Vote(Vote { is_spare: true, ..for_read }),
+        Write::Tombstone { is_new: false },
+        Write::Optional,
+    ] {
+        assert_eq!(overdrawn.decide(write), Verdict::Wait, "{write:?}");
+    }
+}
+
+#[test]
+fn a_large_frame_needs_space_for_its_recovery_and_a_small_one_may_take_the_last() {
+    const MIB: usize = 1 << 20;
+    let figures = Figures { free_bytes: Some(12 << 20), freeing_bytes: 4 << 20, ..ample() };
+    let disk_full = Verdict::Refuse(Shortage::Disk(NODE));
+    let propose = |bytes, drafted_bytes| figures.decide(Write::Proposal { bytes, drafted_bytes });
+    assert_eq!(
+        [propose(3 * MIB, 0), propose(3 * MIB, 1), propose(4 * MIB, 0)],
+        [Verdict::Go, Verdict::Wait, Verdict::Wait]
+    );
+    assert_eq!(propose(4 * MIB + 1, 0), disk_full);
+    let hold = |bytes| Write::Vote(Vote { bytes, copies: HELD_COPIES, ..Vote::default() });
+    assert_eq!([figures.decide(hold(4 * MIB)), figures.decide(hold(4 * MIB + 1))], [Verdict::Go, disk_full]);
+    assert_eq!(Figures { free_bytes: Some(0), ..ample() }.decide(hold(SMALL_FRAME_BYTES)), Verdict::Go);
+}

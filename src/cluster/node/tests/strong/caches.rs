@@ -1,0 +1,78 @@
+//! Keyspaces that evict because an owner runs out of memory or disk space.
+
+use super::*;
+use crate::Options;
+use crate::io::Input;
+use crate::tests::options;
+use gtstore_engine::DiskEvent;
+use gtstore_protocol::memory::Budget;
+use gtstore_protocol::ring::{Edit, KeyspaceLimits, WhenFull};
+use gtstore_protocol::types::KeyspaceId;
+
+impl Cluster {
+    fn evict_without_bound(&mut self) {
+        let limits = KeyspaceLimits { when_full: WhenFull::Evict, ..KeyspaceLimits::DEFAULT };
+        self.change_table(|table| {
+            table.edit_keyspace(KeyspaceId::FIRST_STRONG, &Edit::Limit(limits)).unwrap()
+        });
+    }
+
+    /// Puts new keys at node 1, and takes the readings of a server after each. Returns whether all were applied.
+    fn flood(
+        &mut self,
+        count: usize,
+        (key_bytes, value_bytes): (usize, usize),
+        read: impl Fn(&mut Self),
+    ) -> bool {
+        (0..count).all(|number| {
+            let write = self.command(Condition::Always, Action::Put(vec![b'v'; value_bytes].into()));
+            let id = self.begin_of(1, format!("{number:0key_bytes$}").as_bytes(), &write);
+            let is_applied = self.answer(id) == "applied";
+            read(self);
+            self.pass(20);
+            is_applied
+        })
+    }
+
+    fn keys_at(&self, id: u32) -> u64 {
+        self.node(id).engine().key_counts().0
+    }
+}
+
+#[test]
+fn a_cache_gives_way_to_the_smallest_disk_among_its_owners() {
+    const DISK_BYTES: u64 = 3_000_000;
+    shows(Mutant::EvictByBoundAlone, ["all copies are whole"], ["a copy lacks keys"], |planted| {
+        let mut cluster = Cluster::with_reserve(planted);
+        cluster.evict_without_bound();
+        assert!(cluster.flood(500, (8, 10_000), |cluster| {
+            let used = cluster.node(3).engine().log_bytes().0;
+            cluster.tell(3, Input::Disk(DiskEvent::Free(DISK_BYTES.saturating_sub(used))));
+        }));
+        cluster.pass(100);
+        // Four fifths of what is left below the stage `Tight` hold about 80 values.
+        let is_whole = cluster.keys_at(3) == cluster.keys_at(1) && (70..=80).contains(&cluster.keys_at(1));
+        [if is_whole { "all copies are whole" } else { "a copy lacks keys" }.to_owned()]
+    });
+}
+
+#[test]
+#[ignore = "slow without optimisation"]
+fn a_cache_gives_way_before_its_owners_run_out_of_memory() {
+    shows(Mutant::EvictByBoundAlone, ["all taken"], ["refused"], |planted| {
+        let options = Options {
+            planted,
+            budget: Budget { bytes: 8 << 20 },
+            cache_bytes: 0,
+            segment_bytes: 1 << 20,
+            ..options("")
+        };
+        let mut cluster = Cluster::with(3, 3, Durability::Sync, options);
+        cluster.evict_without_bound();
+        let is_taken = cluster.flood(6000, (1000, 1), |cluster| {
+            (1..=3).for_each(|id| _ = cluster.host(id).node.note_memory(0, 0));
+        });
+        assert!(cluster.keys_at(1) > 2000, "{} keys are left", cluster.keys_at(1));
+        [if is_taken { "all taken" } else { "refused" }.to_owned()]
+    });
+}
