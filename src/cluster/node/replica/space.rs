@@ -17,7 +17,7 @@ use gtstore_protocol::version::{Content, Object, ObjectRef, Sibling};
 use gtstore_protocol::wire::manager::Capacity;
 use gtstore_protocol::wire::peer::{Entry, Envelope, Frame, Motion, Refusal};
 use gtstore_values::pages::PageName;
-use gtstore_values::register::is_reserved;
+use gtstore_values::register::{is_pinned, is_reserved};
 
 /// Estimated bytes of one record in an index file, with a short key.
 const INDEX_RECORD_BYTES: u64 = 48;
@@ -218,7 +218,7 @@ impl Replica {
 
     /// Whether a frame would add to the node's data on the disk, and to its memory. A pop adds to neither, nor does a
     /// register that a new leader writes again. Receipts, loans and the records of transactions do not count, because
-    /// they are short-lived.
+    /// they are short-lived. Nor does a key that is locked here: its lease is renewed, or its transaction ends.
     #[cold]
     fn growth(&self, frame: &Frame, durability: Durability) -> (bool, bool) {
         let (mut added, mut removed, mut adds_key) = (0, 0, false);
@@ -227,8 +227,11 @@ impl Replica {
                 continue;
             };
             let held = self.engine.outline((frame.keyspace, sector), key);
-            let value =
-                held.as_ref().and_then(|it| it.winner()).filter(|it| it.expiry != Some(WallMs::DELETED));
+            let winner = held.as_ref().and_then(|it| it.winner());
+            if winner.is_some_and(|it| is_pinned(it.stamp)) {
+                continue;
+            }
+            let value = winner.filter(|it| it.expiry != Some(WallMs::DELETED));
             if let Some((stamp, Kind::Value(bytes))) = value.map(|it| (it.stamp, it.content.kind))
                 && !self.planted.is(Mutant::RefuseRewrites)
             {

@@ -200,7 +200,10 @@ fn a_pop_that_the_other_owners_had_no_space_to_hold_is_recovered_with_its_reply(
 
 #[test]
 fn a_retry_and_the_renewal_of_a_lease_do_not_wait_for_compaction() {
-    let mut cluster = Cluster::with_jobs(&[7], Planted::NONE);
+    // No segment is sealed, which would sync it.
+    let options = Options { segment_bytes: 1 << 20, reap_after_ms: RECEIPT_MS, ..options("") };
+    let mut cluster = Cluster::with(3, 3, Durability::Sync, options);
+    cluster.push_jobs(&[7]);
     let lease = |holder: &'static str| Action::Lease { holder: holder.into(), ms: 60_000 };
     assert_eq!(cluster.act(1, lease("me")), "applied");
     let pop = cluster.batch_of(&["LPOP jobs"]);
