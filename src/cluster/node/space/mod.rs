@@ -5,7 +5,7 @@
 //! | this one | [`Figures::decide`], the one function that decides |
 //! | [`caches`] | how much of the disk and the memory the keyspaces that evict may take |
 //!
-//! Both are pure. `replica/space.rs` gathers this node's figures, and `Env::decide` adds the keyspace's and its owners'.
+//! Both are pure. `replica/space.rs` gathers this node's figures, and `room.rs` adds those of the other owners.
 
 pub mod caches;
 #[cfg(test)]
