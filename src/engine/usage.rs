@@ -54,9 +54,9 @@ impl Engine {
     #[must_use]
     pub fn memory(&self) -> MemoryUse {
         let (resident, removed) = (self.index.resident_bytes() as u64, self.valueless.bytes() as u64);
-        let (pinned, (live_keys, dead_keys)) = (self.index.pinned(), self.key_counts());
+        let (pinned, dead_keys) = (self.index.pinned(), self.key_counts().1);
         let value_bytes = pinned.small + pinned.large;
-        let bytes_per_key = resident.saturating_sub(value_bytes) / (live_keys + dead_keys).max(1);
+        let bytes_per_key = resident.saturating_sub(value_bytes) / (self.live_entries() + dead_keys).max(1);
         MemoryUse {
             index_bytes: resident + removed,
             value_bytes,
@@ -110,6 +110,14 @@ impl Engine {
     #[must_use]
     pub fn key_counts(&self) -> (u64, u64) {
         self.index.key_counts()
+    }
+
+    /// An estimate of the number of live keys together with the pages of their collections.
+    #[must_use]
+    pub fn live_entries(&self) -> u64 {
+        // A dead strong key is stored as a value, and so counts toward the size.
+        let (live_keys, dead_keys) = self.key_counts();
+        live_keys.max(self.size().0.saturating_sub(dead_keys))
     }
 
     /// The total bytes of the log, and the bytes of its records that are still needed.

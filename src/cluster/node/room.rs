@@ -38,8 +38,9 @@ impl Env {
     /// Whether this node is short of room, and a proposal can be chosen without it.
     #[inline]
     pub fn is_spare_for(&self, Proposal { keyspace, shards, .. }: &Proposal) -> bool {
-        let is_chosen_without =
-            |sector| self.has_majority_with_room((*keyspace, sector), |it| it != self.me());
+        // A peer that may lack writes may be a learner, whose vote does not count.
+        let votes = |node| node != self.me() && self.peers.heartbeat(node).vitals.forgetful == 0;
+        let is_chosen_without = |sector| self.has_majority_with_room((*keyspace, sector), votes);
         self.replica.figures(self.base.view.durability(*keyspace)).is_pressed()
             && shards.iter().all(|led| is_chosen_without(led.sector))
             && !self.is_planted(Mutant::VoteWhenSpare)

@@ -61,13 +61,11 @@ impl Engine {
         sectors.iter().filter_map(|sector| shelves.get(usize::from(sector.0))).map(|it| it.weight.bytes).sum()
     }
 
-    /// The key and byte counts of all shards of a keyspace together.
+    /// The key and byte counts of these sectors of a keyspace together.
     #[must_use]
-    pub fn whole_weight(&self, keyspace: KeyspaceId) -> Weight {
+    pub fn weight_of(&self, keyspace: KeyspaceId, sectors: &[SectorId]) -> Weight {
         let mut sum = Weight::default();
-        for Weight { keys, bytes, page_bytes, .. } in
-            self.index.shelves.get(&keyspace).into_iter().flatten().map(|shelf| shelf.weight)
-        {
+        for Weight { keys, bytes, page_bytes, .. } in sectors.iter().map(|&it| self.weight((keyspace, it))) {
             sum.keys += keys;
             sum.bytes += bytes;
             sum.page_bytes += page_bytes;

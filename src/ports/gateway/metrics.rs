@@ -231,8 +231,13 @@ impl Text {
         }
         let rows = |of: fn(&BoundMetrics) -> u64| bounds.iter().map(move |it| (&it.keyspace, of(it)));
         let help = "The bound of each keyspace that has one.";
-        self.by("gtstore_keyspace_max_bytes", help, "keyspace", rows(|it| it.bytes_max));
-        let help = "Bytes that count towards that bound, in the whole cluster.";
+        self.by(
+            "gtstore_keyspace_max_bytes",
+            help,
+            "keyspace",
+            rows(|it| it.bytes_max).filter(|it| it.1 > 0),
+        );
+        let help = "Bytes of each keyspace that has a bound or evicts, in the whole cluster.";
         self.by("gtstore_keyspace_bytes", help, "keyspace", rows(|it| it.bytes));
         let help = "Keys that this node has evicted.";
         self.by("gtstore_evicted_keys_total", help, "keyspace", rows(|it| it.evicted));

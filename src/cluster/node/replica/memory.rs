@@ -183,11 +183,15 @@ impl Gauge {
     /// budget has no limit. Buffers do not count as live, so that a slow client evicts no keys.
     pub(super) fn resource(&self, key_bytes: u64, dead_bytes: u64) -> Option<Resource> {
         let [tight, short, ..] = MEMORY_STAGES;
-        let crowded = self.share(short.used - MEMORY_HYSTERESIS_PERCENT);
         let used = key_bytes + self.last.buffers + self.estimated();
+        // Resident memory can refuse puts from a lower use on.
+        let is_by_resident = self.last.resident >= self.share(short.resident);
+        let short_from = if is_by_resident { MEMORY_FILLED_PERCENT } else { short.used };
+        let crowded = self.share(short_from - MEMORY_HYSTERESIS_PERCENT);
         (self.budget != Budget::default()).then(|| Resource {
             live: key_bytes.saturating_sub(dead_bytes) + self.estimated(),
-            used: if self.pressure.refuses_puts() { used.max(crowded) } else { used },
+            dead: dead_bytes,
+            used,
             tight: self.share(tight.used),
             crowded,
         })

@@ -124,9 +124,11 @@ impl Replica {
     /// The use of the disk, for caches to share. `capacity` is what the log has and could still take.
     pub fn disk_resource(&self, capacity: u64) -> Resource {
         let (reserve, free) = (self.engine.reserve(), self.engine.free_bytes().unwrap_or(capacity));
+        let (live, used) = (self.engine.log_bytes().1, capacity.saturating_sub(free));
         Resource {
-            live: self.engine.log_bytes().1,
-            used: capacity.saturating_sub(free),
+            live,
+            dead: used.saturating_sub(live),
+            used,
             tight: capacity.saturating_sub(reserve.line(Pressure::Tight)),
             crowded: capacity.saturating_sub(reserve.resume_bytes()),
         }
@@ -141,7 +143,13 @@ impl Replica {
     /// The use of the limit on the values of `memory` keyspaces, for caches to share. Evicted values are gone at once.
     pub fn value_resource(&self) -> Resource {
         let MemoryUse { value_bytes, value_bytes_max, .. } = self.engine.memory();
-        Resource { live: value_bytes, used: value_bytes, tight: value_bytes_max, crowded: value_bytes_max }
+        Resource {
+            live: value_bytes,
+            dead: 0,
+            used: value_bytes,
+            tight: value_bytes_max,
+            crowded: value_bytes_max,
+        }
     }
 
     /// This node's figures for a write of this durability. They know nothing of its keyspace or of other owners.

@@ -12,7 +12,9 @@ const CHURN_PERCENT: u64 = 125;
 pub struct Resource {
     /// What is in use and will not be given back by itself.
     pub live: u64,
-    /// What is in use, with garbage and dead keys.
+    /// What garbage and dead keys take, and will give back.
+    pub dead: u64,
+    /// All that is in use. Buffers are neither live nor dead.
     pub used: u64,
     /// The use at which the stage `Tight` begins.
     pub tight: u64,
@@ -36,9 +38,11 @@ impl Resource {
         left
     }
 
-    /// Whether puts would soon be refused, and eviction can prevent that.
+    /// Whether puts would soon be refused, and the room of dead and evicted keys is enough to prevent that.
     pub fn is_crowded(self, sizes: &[u64]) -> bool {
-        self.used >= self.crowded && self.others(sizes) < self.crowded
+        let size_max = self.cache_bytes_max(sizes);
+        let excess: u64 = sizes.iter().map(|size| size.saturating_sub(size_max)).sum();
+        self.used >= self.crowded && self.used.saturating_sub(self.dead + excess) < self.crowded
     }
 
     fn others(self, sizes: &[u64]) -> u64 {
@@ -52,7 +56,7 @@ mod tests {
 
     fn with_others(others: u64, sizes: &[u64]) -> Resource {
         let live = others + sizes.iter().sum::<u64>();
-        Resource { live, used: live, tight: 1250, crowded: 1500 }
+        Resource { live, dead: 0, used: live, tight: 1250, crowded: 1500 }
     }
 
     #[test]
@@ -74,7 +78,9 @@ mod tests {
     fn puts_wait_only_for_room_that_caches_or_garbage_can_give_back() {
         assert!(!with_others(0, &[1499]).is_crowded(&[1499]));
         assert!(with_others(0, &[1500]).is_crowded(&[1500]));
-        assert!(Resource { used: 1500, ..with_others(100, &[900]) }.is_crowded(&[900]));
+        let with_buffers = Resource { used: 1500, ..with_others(100, &[900]) };
+        assert!(!with_buffers.is_crowded(&[900]));
+        assert!(Resource { dead: 500, ..with_buffers }.is_crowded(&[900]));
         assert!(!with_others(1500, &[10]).is_crowded(&[10]));
     }
 }

@@ -79,11 +79,11 @@ impl Usage {
         }
     }
 
-    /// Whether a keyspace is a cache that has used half of an owner's room for it.
+    /// Whether a keyspace is a cache that has all but filled an owner's room for it.
     #[inline]
     pub fn has_little_room(&self, keyspace: KeyspaceId) -> bool {
         let gauge = self.gauges.get(&keyspace);
-        gauge.is_some_and(|gauge| gauge.rooms.values().any(|(room, _)| room.bytes_max < u64::MAX))
+        gauge.is_some_and(|gauge| gauge.rooms.values().any(|(room, _)| room.bytes_max / 8 * 7 <= gauge.used))
     }
 
     /// Whether a keyspace evicts keys when it is full.

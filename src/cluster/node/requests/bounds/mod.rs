@@ -177,9 +177,9 @@ impl Bounds {
         env.traffic.usage.gauges.retain(|keyspace, _| is_bounded(keyspace));
         for (&keyspace, &limits) in table.limits.iter().filter(|(keyspace, _)| is_bounded(keyspace)) {
             let sectors = (0..=u16::MAX).take(table.sectors.len()).map(SectorId);
-            let owned = sectors.clone().filter(|&sector| env.base.view.owns((keyspace, sector))).count();
-            if limits.evicts() && owned > 0 {
-                self.rooms.owned.insert(keyspace, (owned as u64, table.sectors.len() as u64));
+            let owned: Vec<_> = sectors.clone().filter(|&it| env.base.view.owns((keyspace, it))).collect();
+            if limits.evicts() && !owned.is_empty() {
+                self.rooms.owned.insert(keyspace, owned);
             }
             let leaders = sectors.map(|sector| env.leader_of((keyspace, sector))).collect();
             let gauge = env.traffic.usage.gauges.entry(keyspace).or_insert_with(|| Gauge::new(limits));

@@ -8,7 +8,7 @@ use crate::space::caches::Resource;
 use crate::traffic::scaled;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Level};
-use gtstore_protocol::types::{Instant, KeyspaceId};
+use gtstore_protocol::types::{Instant, KeyspaceId, SectorId};
 use gtstore_protocol::wire::peer::{CacheRoom, PeerRequest};
 use gtstore_values::limits::PAGE_BYTES;
 use std::collections::BTreeMap;
@@ -18,8 +18,8 @@ const AMPLE: CacheRoom = CacheRoom { bytes_max: u64::MAX, is_crowded: false };
 #[derive(Debug, Default)]
 pub(super) struct Rooms {
     look_at: Instant,
-    /// For each cache of which this node owns shards: how many it owns, and how many there are.
-    pub(super) owned: BTreeMap<KeyspaceId, (u64, u64)>,
+    /// For each cache of which this node owns shards: their sectors.
+    pub(super) owned: BTreeMap<KeyspaceId, Vec<SectorId>>,
     /// The last report for each cache that has little room.
     told: BTreeMap<KeyspaceId, CacheRoom>,
     crowded_since: Option<Instant>,
@@ -48,16 +48,15 @@ impl Rooms {
         self.look_at = env.now().after_ms(CACHE_ROOM_LOOK_MS);
         self.told.retain(|keyspace, _| self.owned.contains_key(keyspace));
         let parts = self.measure(env);
-        let may_hold = self.may_hold_puts(parts.iter().any(|part| part.room.is_crowded), env);
+        let may_hold = self.may_hold_puts(parts.iter().any(|part| part.room.is_crowded), env.now());
+        // A node that has been away holds keys that are long gone elsewhere. No live key is evicted for those.
+        let is_current = !env.is_behind && env.replica.engine.has_found_expired();
         for part in parts {
             let is_crowded = part.room.is_crowded && may_hold;
-            let is_small = is_crowded || part.room.bytes_max / 2 <= part.bytes;
-            let room = if is_small {
-                CacheRoom { bytes_max: self.for_whole(&part, env), is_crowded }
-            } else {
-                AMPLE
-            };
+            let is_small = is_current && (is_crowded || part.room.bytes_max / 2 <= part.bytes);
             let told = self.told.get(&part.keyspace).copied().unwrap_or(AMPLE);
+            let bytes_max = || self.for_whole(&part, env).unwrap_or(told.bytes_max);
+            let room = if is_small { CacheRoom { bytes_max: bytes_max(), is_crowded } } else { AMPLE };
             let has_changed = room.is_crowded != told.is_crowded
                 || room.bytes_max.abs_diff(told.bytes_max) > told.bytes_max / 100 * BOUND_STEP_PERCENT;
             if has_changed || is_due && is_small {
@@ -77,14 +76,14 @@ impl Rooms {
     /// The caches' parts, each with the least room that the disk or the memory has for it.
     fn measure(&mut self, env: &Env) -> Vec<Part> {
         let (replica, engine) = (&env.replica, &env.replica.engine);
-        let (keys, (_, stored_bytes), held) = (engine.key_counts().0.max(1), engine.size(), engine.memory());
-        let part_of = |&keyspace: &KeyspaceId| {
-            let weight = engine.whole_weight(keyspace);
+        let (keys, (_, stored_bytes), held) = (engine.live_entries().max(1), engine.size(), engine.memory());
+        let part_of = |(&keyspace, sectors): (&KeyspaceId, &Vec<SectorId>)| {
+            let weight = engine.weight_of(keyspace, sectors);
             let entries = keys.min(weight.keys + weight.page_bytes / PAGE_BYTES as u64);
             let is_in_memory = env.base.view.durability(keyspace) == Durability::Memory;
             Part { keyspace, entries, bytes: weight.bytes, is_in_memory, room: AMPLE }
         };
-        let mut parts: Vec<Part> = self.owned.keys().map(part_of).collect();
+        let mut parts: Vec<Part> = self.owned.iter().map(part_of).collect();
         if let Some(capacity) = engine.capacity_bytes().filter(|_| !env.is_planted(Mutant::EvictByBoundAlone))
         {
             let record_bytes = engine.log_bytes().1.saturating_sub(stored_bytes);
@@ -112,25 +111,24 @@ impl Rooms {
         (*present).max(*last)
     }
 
-    /// Whether this node may have puts wait. One that has been away is crowded by keys that are long gone elsewhere,
-    /// and the others do not wait for its repair.
-    fn may_hold_puts(&mut self, is_crowded: bool, env: &Env) -> bool {
-        self.crowded_since = is_crowded.then(|| self.crowded_since.unwrap_or(env.now()));
-        !env.is_behind && self.crowded_since.is_some_and(|since| env.now() < since.after_ms(CROWDED_MS_MAX))
+    /// Whether this node may have puts wait, or has done so for too long.
+    fn may_hold_puts(&mut self, is_crowded: bool, now: Instant) -> bool {
+        self.crowded_since = is_crowded.then(|| self.crowded_since.unwrap_or(now));
+        self.crowded_since.is_some_and(|since| now < since.after_ms(CROWDED_MS_MAX))
     }
 
-    /// The size of the whole cache at which this node's part has its room.
-    fn for_whole(&self, part: &Part, env: &Env) -> u64 {
-        let counted = env.traffic.usage.gauges.get(&part.keyspace).and_then(|gauge| gauge.counted_bytes());
-        match (counted, self.owned.get(&part.keyspace)) {
-            (_, Some(&(owned, all))) if owned == all => part.room.bytes_max,
-            // The keys may crowd in a few sectors, so their bytes say more than the number of sectors.
-            (Some(bytes), _) if part.bytes > 0 => {
-                scaled(part.room.bytes_max, bytes.max(part.bytes), part.bytes)
-            }
-            (_, Some(&(owned, all))) => scaled(part.room.bytes_max, all, owned),
-            (_, None) => u64::MAX,
+    /// The size of the whole cache at which this node's part has its room; `None` while leaders change. It goes by
+    /// bytes and not by sectors, because the keys may crowd in a few of those.
+    fn for_whole(&self, part: &Part, env: &Env) -> Option<u64> {
+        if self.owned.get(&part.keyspace)?.len() == env.table()?.sectors.len() {
+            return Some(part.room.bytes_max);
         }
+        let whole_bytes = env.traffic.usage.gauges.get(&part.keyspace)?.counted_bytes()?;
+        Some(match part.bytes {
+            // Evicting the keys of other nodes gives this one no room.
+            0 => u64::MAX,
+            held_bytes => scaled(part.room.bytes_max, whole_bytes.max(held_bytes), held_bytes),
+        })
     }
 }
 

@@ -253,8 +253,8 @@ pub fn pinned_since(outline: &Outline, env: &Env) -> Option<Stamp> {
     outline.winner().map(|sibling| sibling.stamp).filter(|&stamp| pins(stamp, env))
 }
 
-/// When a key that is deleted or expires may be removed. In a cache that is short of room, one without receipts is kept
-/// only as long as a request lives, whose stamp must not fall below the shard's horizon.
+/// When a key that is deleted or expires may be removed. A cache that is out of room keeps one without receipts only
+/// for as long as one attempt at a request takes. A later retry may then be below the shard's horizon.
 fn due_of(keyspace: KeyspaceId, stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> WallMs {
     let Some(expiry) = expiry else { return WallMs(u64::MAX) };
     let is_urgent = env.traffic.usage.has_little_room(keyspace) && !Envelope::may_have_receipts(stamp);

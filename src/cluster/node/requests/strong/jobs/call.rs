@@ -160,17 +160,12 @@ impl Call {
             Action::Delete => env.replica.delete_of(checked.key(request.key)),
             _ => space::Write::Delete { is_new: false },
         };
-        match env.decide(asked, shard, checked.settings.durability).or_queue() {
+        if write.attempt > 0 && asked == space::Write::Put && env.shortage_of_owners(shard).is_some() {
             // No owner may run the write now. An earlier attempt may have run, though, and its receipt may hold a
             // popped element. Reading that takes no room.
-            Err(_)
-                if write.attempt > 0
-                    && asked == space::Write::Put
-                    && env.shortage_of_owners(shard).is_some() =>
-            {
-                call.checked.only_recalls = true;
-            }
-            admitted => admitted?,
+            call.checked.only_recalls = true;
+        } else {
+            env.decide(asked, shard, checked.settings.durability).or_queue()?;
         }
         call.operation = Some(Operation { id: write.op, stamp: write.stamp, command, ttl_ms: write.ttl_ms });
         call.may_be_applied = write.attempt > 0 && !call.is_read();

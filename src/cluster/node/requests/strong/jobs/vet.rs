@@ -76,7 +76,8 @@ impl Strong {
             Figures { level, is_behind: false, ..env.figures(job.shard, env.base.view.durability(keyspace)) };
         let verdict =
             if job.has_action(Action::adds_value) { figures.decide(Write::Put) } else { Verdict::Go };
-        let mut waits = matches!(verdict, Verdict::Wait | Verdict::Evict);
+        let only_recalls = matches!(&job.work, Work::Call(call) if call.checked.only_recalls);
+        let mut waits = matches!(verdict, Verdict::Wait | Verdict::Evict) && !only_recalls;
         if self.cautions.has_large && !job.is_read() {
             // A small write passes the largest proposal, on the links too, and their queues have room for that one.
             let bytes = flights.bytes(|_| true);
