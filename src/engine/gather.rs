@@ -11,7 +11,7 @@ use super::{Engine, ReadDone, ReadFault, ReadId, Stretch};
 use crate::limits::{GATHER_BYTES, GATHER_GAP_BYTES_MAX, GATHER_STRETCHES_MAX};
 use bytes::Bytes;
 use gtstore_protocol::types::{Dot, Key, Shard};
-use gtstore_protocol::version::{Few, Object};
+use gtstore_protocol::version::{Content, Few, Object};
 
 /// Values that are not in memory. They must be [gathered](Engine::gather) before the engine is changed.
 #[derive(Debug, Default)]
@@ -84,6 +84,9 @@ impl Engine {
                         segment: 0,
                         offset: 0,
                     });
+                }
+                Source::Nowhere if self.needs_no_bytes(shard, sibling) => {
+                    siblings.push(sibling.with(Content::Tombstone));
                 }
                 Source::Nowhere => {
                     cold.0.truncate(before);

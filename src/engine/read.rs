@@ -8,6 +8,7 @@ use super::index::{HashedKey, Spot};
 use super::storage::FileName;
 use super::{Engine, ReadFault, ReadId};
 use bytes::Bytes;
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Dot, Key, Shard};
 use gtstore_protocol::version::{Content, Few, Object, Sibling};
 use std::collections::BTreeMap;
@@ -136,6 +137,9 @@ impl Engine {
             match self.source(sibling, loaded) {
                 Source::Here(content) => siblings.push(sibling.with(content)),
                 Source::OnDisk(location) => on_disk.push((sibling.dot, location)),
+                Source::Nowhere if self.needs_no_bytes(shard, sibling) => {
+                    siblings.push(sibling.with(Content::Tombstone));
+                }
                 Source::Nowhere => return Fetched::Unreadable,
             }
         }
@@ -144,6 +148,19 @@ impl Engine {
         }
         let reads = on_disk.into_iter().map(|(dot, location)| self.fetch(shard, key, dot, location));
         Fetched::OnDisk(reads.collect())
+    }
+
+    /// Whether a sibling whose value cannot be read is served without it, like one that compaction has emptied. That
+    /// holds once an eventual value has expired. The other owners may have reaped it, and then have no copy to repair
+    /// it with, nor can this one be reaped before they have its version again.
+    ///
+    /// A wrong clock does no harm here, because each receiver judges the expiry by its own. A strong key's leader
+    /// would take the register for deleted, so it writes such a key again instead.
+    #[must_use]
+    pub fn needs_no_bytes(&self, shard: Shard, sibling: &Sibling<Stored>) -> bool {
+        !shard.0.is_strong()
+            && sibling.has_expired(self.past.wall())
+            && !self.settings.planted.is(Mutant::AwaitExpiredValue)
     }
 
     /// Where a sibling's content is available.

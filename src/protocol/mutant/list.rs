@@ -227,6 +227,8 @@ mutants! {
     UnauditedLogin,
     /// Owners never compare their copies.
     SkipAntiEntropy,
+    /// A damaged value waits for another owner's copy even after it has expired.
+    AwaitExpiredValue,
     /// A node serves reads and coordinates writes from a damaged copy that is in quarantine.
     ServeQuarantined,
     /// A shard leaves quarantine after a comparison with only one other owner.

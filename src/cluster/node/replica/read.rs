@@ -138,7 +138,8 @@ impl Replica {
         let Some(outline) = self.engine.outline(shard, &read.key) else {
             return Ok(Lookup::Reply(ReadReply::Absent { vouched: self.proves_absence(shard, durability) }));
         };
-        if outline.siblings().iter().any(|sibling| sibling.is_lost(base.now.wall)) {
+        let siblings = outline.siblings();
+        if siblings.iter().any(|it| it.is_lost(base.now.wall) && !self.engine.needs_no_bytes(shard, it)) {
             // Refuse even if the digests are equal, so that the coordinator sends the missing value.
             return Err(Refusal::Unreadable);
         }

@@ -11,7 +11,11 @@ use gtstore_protocol::wire::peer::TimeLeft;
 impl Cluster {
     /// Returns the value, "missing", or "failed".
     pub(super) fn fetch(&mut self, at: u32) -> String {
-        self.serve(at, DataRequest::Get { terms: terms() })
+        self.fetch_with(at, terms())
+    }
+
+    pub(super) fn fetch_with(&mut self, at: u32, terms: Terms) -> String {
+        self.serve(at, DataRequest::Get { terms })
     }
 
     #[track_caller]

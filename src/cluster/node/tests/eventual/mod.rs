@@ -3,6 +3,7 @@
 
 mod calls;
 mod copies;
+mod damage;
 mod deletes;
 mod writes;
 
