@@ -444,6 +444,28 @@ pub(crate) const STRONG_SWEEP_YIELD_MS: u64 = 250;
 pub(crate) const STRONG_SWEEP_SHARDS: usize = 128;
 /// Keys walked in one step of the sweep over strong shards: about a quarter of a millisecond.
 pub(crate) const STRONG_SWEEP_KEYS: usize = 2000;
+/// Most keys for which one step of the sweep over strong shards queues the removal of waste.
+pub(crate) const SHED_AT_ONCE: usize = 128;
+/// Most bytes of waste that a leader's jobs remove in one turn, which takes a few milliseconds.
+pub(crate) const SHED_BYTES: usize = 512 << 10;
+/// The same while disk space is short. A frame of that size is small enough for the last free space.
+pub(crate) const SHED_BYTES_WHEN_SHORT: usize = 32 << 10;
+/// The least time from a key's write, or from one job, to the next job for its waste, in milliseconds. It does not hold
+/// between the portions of one removal.
+pub(crate) const SHED_PAUSE_MS: u64 = 1000;
+/// When the waste of a damaged value is tried again, in milliseconds.
+pub(crate) const SHED_DAMAGED_MS: u64 = 60_000;
+/// How long a stream keeps a few trimmed entries while there is room, in milliseconds. A stream that is trimmed with
+/// each new entry always has some, and would otherwise be written twice as often.
+pub(crate) const SHED_SLIGHT_MS: u64 = 300_000;
+/// How long after a mirror's write a shard leaves its waste to the mirror's source, in milliseconds.
+pub(crate) const SHED_MIRRORED_MS: u64 = 2 * SHED_SLIGHT_MS;
+/// Most values that the surveys for waste have read from the disk in one pass of the sweep, while there is room.
+pub(crate) const SURVEY_READS_PER_PASS: usize = 512;
+/// The longest value that a survey decodes itself, in bytes. A longer one goes to a job, and counts as several reads.
+pub(crate) const SURVEYED_BYTES_MAX: usize = 16 << 10;
+/// A value that a survey decodes counts as this many keys toward `STRONG_SWEEP_KEYS`.
+pub(crate) const SURVEYED_KEY_LOOKS: usize = 8;
 /// Most bytes of keys that one checkpoint removes. Requests for its shard wait meanwhile.
 pub(crate) const CHECKPOINT_KEY_BYTES_MAX: usize = 512 << 10;
 /// How often the other nodes' clocks are read if there is a strong keyspace, in milliseconds.

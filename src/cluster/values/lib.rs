@@ -14,6 +14,7 @@
 //! | [`mirror`] | what a mirror reads and writes of a key and its pages |
 //! | [`rdb`] | the format of Redis' snapshots, and of DUMP and RESTORE |
 //! | `expiring` | the value of a hash whose fields expire |
+//! | [`waste`] | the dead data inside a collection, and its removal in the background |
 //! | [`step`] | how much one atomic step may read and write |
 //! | [`single_key`] | a single-key action: the commands for one key, as its leader runs them |
 //! | [`runs`] | a batch: the commands of many connections for one group, as its leader runs them |
@@ -37,6 +38,7 @@ pub mod scripts;
 pub mod single_key;
 pub mod step;
 pub mod table;
+pub mod waste;
 
 pub use needs::{DATABASE_NAMES, SWITCH_MASTER, is_for_sentinel, need_to_hear};
 

@@ -66,6 +66,9 @@ pub(crate) const PURGED_FIELDS_MIN: usize = 4;
 pub(crate) const PURGING_BYTES_MAX: usize = PAGES_WRITTEN_BYTES_MAX / 3;
 /// Expired fields that are removed between two checks of [`PURGING_BYTES_MAX`].
 pub(crate) const PURGED_AT_ONCE: usize = 64;
+/// The least that an expired field counts toward a portion of waste, in bytes. Its removal writes a page of its own,
+/// and a share of the pages above that.
+pub(crate) const SHED_FIELD_BYTES_MIN: usize = 2 * PAGE_BYTES;
 /// Most bytes of collection pages that a mirror reads in one request. The key's leader gathers them without yielding to
 /// other requests.
 pub(crate) const MIRROR_READ_BYTES_MAX: usize = 512 << 10;

@@ -615,6 +615,24 @@ mutants! {
     /// The background scan looks for orphaned pages of Redis collections only when a key has been deleted or has
     /// expired.
     WalkOnlyForDead,
+    /// A shard that is short of room looks for orphaned pages and expired keys no sooner than any other.
+    SweepAtLeisure,
+    /// A new leader does not look for the expired fields and trimmed entries that earlier leaders have left.
+    SkipSurvey,
+    /// The background removal of expired fields and trimmed entries pauses after each portion.
+    ShedOnePortion,
+    /// A stream keeps its few trimmed entries although writes are refused.
+    KeepSlightWaste,
+    /// A hash field is removed in the background once the upper bound of the cluster's time has reached its expiry.
+    ShedByLatestTime,
+    /// Expired fields and trimmed entries are removed from a keyspace that is sealed, or is being restored.
+    ShedWhileClosed,
+    /// Expired fields and trimmed entries are removed from a mirror's copy.
+    ShedUnderMirror,
+    /// Dead data is removed in frames of the usual size, although the disks have no space for those.
+    ReclaimInLargeFrames,
+    /// Waste is removed by copying the rest of its collection, although the owners have no room for new data.
+    CopyWithoutRoom,
     /// The later SETs of a pipeline are applied although it has stopped at a key that cannot be used.
     RunPastUnusableKey,
     /// A pop leaves no loan, so its element is lost with the client's node.

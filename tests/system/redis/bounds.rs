@@ -199,3 +199,21 @@ fn the_scripts_of_workers_drain_a_full_database_and_those_of_producers_are_refus
     assert_eq!(pipeline(&mut client, &["EXISTS {q}jobs", "SMOVE a b m", "RENAME b c"]), ["0", "1", "OK"]);
     await_latest(&cluster, "table", "EVAL on \"{q}jobs\" in redis-0");
 }
+
+#[test]
+fn expired_fields_leave_a_full_database_after_a_restart() {
+    let mut cluster = Cluster::new(1, 1);
+    keyspace(&cluster, "create redis-0 --strong --max-bytes 200KiB --when-full refuse");
+    let (mut client, value) = (Client::of(&mut cluster.nodes[0]), "v".repeat(4000));
+    assert_eq!(client.ask("HSET tokens owner ann"), "1");
+    let is_refused = |field: &u32| client.ask(&format!("HSET tokens {field} {value}")).starts_with("-OOM");
+    let count = (0..100).find(is_refused).unwrap();
+    let fields: String = (0..count).map(|field| format!(" {field}")).collect();
+    assert!(client.ask(&format!("HPEXPIRE tokens 1500 FIELDS {count}{fields}")).starts_with("[1"));
+    cluster.nodes[0].kill();
+    cluster.start_node(0);
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    wait_until("the fields to expire", || (client.ask("HLEN tokens") == "1").then_some(()));
+    wait_until("the pages to go", || (info(&mut client, "used_memory") < 1000).then_some(()));
+    assert_eq!(pipeline(&mut client, &["SET a 1", "HGET tokens owner"]), ["OK", "\"ann\""]);
+}

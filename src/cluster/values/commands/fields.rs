@@ -2,7 +2,7 @@
 //!
 //! `collection` hands such a hash to this file. The hash has the format of [`expiring`] only while some field has an
 //! expiry. A write that leaves no such field makes it an ordinary hash again. Reads change nothing: expired fields are
-//! removed by writes.
+//! removed by writes, and as [waste](crate::waste).
 
 use super::collection::doubling;
 use super::entries::Entries;
@@ -10,7 +10,9 @@ use super::view::{DAMAGED, Item, NOT_PORTABLE, View};
 use super::work::{SCANNED_ENTRY, SORTED_ENTRY};
 use crate::expiring::{self, Field, FieldChange, time_of};
 use crate::kind::Kind;
-use crate::limits::{PURGED_AT_ONCE, PURGED_FIELDS_MIN, PURGING_BYTES_MAX, REBUILT_BYTES};
+use crate::limits::{
+    PURGED_AT_ONCE, PURGED_FIELDS_MIN, PURGING_BYTES_MAX, REBUILT_BYTES, SHED_FIELD_BYTES_MIN,
+};
 use crate::pages::{Paged, PagedFields};
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -119,7 +121,7 @@ impl<'a> View<'a> {
     }
 
     /// The earliest expiry after `after_ms` among the stored fields of a key's hash.
-    pub(super) fn next_field_expiry_ms(&self, key: &[u8], after_ms: u64) -> Result<Option<u64>, Reply> {
+    pub(crate) fn next_field_expiry_ms(&self, key: &[u8], after_ms: u64) -> Result<Option<u64>, Reply> {
         Ok(match self.expiring_at(key, Kind::Hash, after_ms)? {
             None => None,
             Some(Expiring::Flat(entries)) => {
@@ -173,7 +175,7 @@ impl<'a> View<'a> {
             let mut hash = PagedFields::new(paged, self.now_ms());
             let value = self.change_pages(|| hash.update(changes).and_then(|()| hash.into_value()))?;
             self.put_hash(key, value);
-            // Expired fields that are not removed now stay hidden, and are left to the next write.
+            // Expired fields that are not removed now stay hidden, and are left to the background.
             let _ = self.purge(key, changes.len() + PURGED_FIELDS_MIN);
             return Ok(());
         }
@@ -255,15 +257,7 @@ impl<'a> View<'a> {
         if expired == 0 || !has_room() {
             return Ok(());
         }
-        let (alive, (least, most)) = (hash.len()?, REBUILT_BYTES);
-        // After a rebuild the old pages are left to the background cleanup, as after a DEL. The sizes are estimated
-        // from averages, so the rebuild may fail.
-        if hash.bytes_of(expired) > least.max(hash.bytes_of(alive))
-            && hash.bytes_of(alive) <= most
-            && let Ok(fields) =
-                read_while(&mut hash, |it| if it <= most { Ok(()) } else { Err(NOT_PORTABLE) })
-            && self.replace_fields(key, fields).is_ok()
-        {
+        if self.rebuild(key, &mut hash, expired, REBUILT_BYTES.1)? {
             return Ok(());
         }
         let value = self.change_pages(|| {
@@ -276,6 +270,47 @@ impl<'a> View<'a> {
         })?;
         self.put_hash(key, value);
         Ok(())
+    }
+
+    /// Removes expired fields of about `bytes` bytes, and at least one. It may [rebuild](Self::rebuild) the hash
+    /// instead, if `copied_bytes_max` is given. Returns whether expired fields are left.
+    pub(crate) fn shed_fields(
+        &mut self,
+        key: &Bytes,
+        bytes: usize,
+        copied_bytes_max: Option<usize>,
+    ) -> Result<bool, Reply> {
+        let Some(Expiring::Paged(mut hash)) = self.expiring(key, Kind::Hash)? else {
+            let fields = self.flat_fields(key)?;
+            return self.replace_fields(key, fields).map(|()| false);
+        };
+        let expired = hash.expired()?;
+        if let Some(bytes_max) = copied_bytes_max
+            && self.rebuild(key, &mut hash, expired, bytes_max)?
+        {
+            return Ok(false);
+        }
+        let count = (bytes / hash.bytes_of(1).max(SHED_FIELD_BYTES_MIN)).max(1).min(expired);
+        let value = self.change_pages(|| hash.remove_earliest(count).and_then(|()| hash.into_value()))?;
+        self.put_hash(key, value);
+        Ok(count < expired)
+    }
+
+    /// Replaces a hash by one of its live fields, if most of it has expired and those have at most `bytes_max` bytes.
+    /// The old pages become orphans, as after a DEL. Returns whether it did. The sizes are estimated from averages, so
+    /// it may give up halfway.
+    fn rebuild(
+        &mut self,
+        key: &Bytes,
+        hash: &mut PagedFields<'_>,
+        expired: usize,
+        bytes_max: usize,
+    ) -> Result<bool, Reply> {
+        let alive = hash.len()?;
+        let check = |bytes| if bytes <= bytes_max { Ok(()) } else { Err(NOT_PORTABLE) };
+        Ok(hash.bytes_of(expired) > REBUILT_BYTES.0.max(hash.bytes_of(alive))
+            && hash.bytes_of(alive) <= bytes_max
+            && read_while(hash, check).and_then(|fields| self.replace_fields(key, fields)).is_ok())
     }
 
     /// Stores a hash's new value, or deletes the key. The key's own expiry stays.

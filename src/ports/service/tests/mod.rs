@@ -10,4 +10,5 @@ mod sentinel_clients;
 mod slow_links;
 mod stage;
 mod tracking;
+mod waste;
 mod watches;

@@ -101,6 +101,8 @@ pub struct Strong {
     sweep: Sweep,
     /// The jobs that the sweep has queued. Some may have ended since.
     reclaiming: Vec<JobId>,
+    /// The jobs that remove waste from collections. Some may have ended since.
+    shedding: Vec<JobId>,
     /// The jobs that evict keys from bounded keyspaces. Some may have ended since.
     removing: Vec<JobId>,
     cautions: Cautions,
@@ -323,6 +325,8 @@ impl Strong {
         } else if sweep::is_needed(env) {
             self.reclaiming.retain(|&id| self.jobs.get(id).is_some());
             self.sweep.is_held_up = !self.reclaiming.is_empty();
+            self.shedding.retain(|&id| self.jobs.get(id).is_some());
+            self.sweep.shedding.is_held_up = !self.shedding.is_empty();
             self.sweep.yield_if(|| self.jobs.has_wide_parked(), env.now());
             self.sweep.tick(&mut self.leader.leads, &mut self.leader.rounds, env);
             self.stuck.append(&mut self.sweep.stuck);
@@ -330,6 +334,10 @@ impl Strong {
             for suspects in std::mem::take(&mut self.sweep.suspects) {
                 let id = self.add_removal(Removal::Orphans(suspects), env);
                 self.reclaiming.push(id);
+            }
+            for (shard, key) in std::mem::take(&mut self.sweep.shedding.found) {
+                let id = self.add_removal(Removal::Waste { shard, key }, env);
+                self.shedding.push(id);
             }
         }
     }

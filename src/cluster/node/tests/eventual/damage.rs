@@ -38,7 +38,9 @@ fn a_damaged_value_that_the_other_owners_have_reaped_is_reaped_too() {
 #[test]
 fn a_damaged_value_that_has_expired_fails_no_read_of_all_copies() {
     shows(Mutant::AwaitExpiredValue, ["missing"; 2], ["failed"; 2], |planted| {
-        [1, 3].map(|at| damaged_after_reaping(planted).fetch_with(at, Terms { quorum: 3, strict: true, ..terms() }))
+        [1, 3].map(|at| {
+            damaged_after_reaping(planted).fetch_with(at, Terms { quorum: 3, strict: true, ..terms() })
+        })
     });
 }
 

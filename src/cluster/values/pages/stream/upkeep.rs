@@ -1,6 +1,6 @@
 //! The cleanup at the end of each write to a stream. It deletes a bounded part of the data that is marked for deletion,
 //! and moves the newest entries from the key's own value into pages. So no trim fails because of its size, and a stream
-//! that is trimmed with each new entry seldom writes a page.
+//! that is trimmed with each new entry seldom writes a page. What a write leaves is [waste](crate::waste).
 
 use super::{LEAVES, NEWEST, OLDER, RECORD_BYTES, RECORDS, State, Trees, doubling, join};
 use crate::limits::{PAGES_WRITTEN_BYTES_MAX, REBUILT_BYTES, STREAM_RECLAIMED_BYTES};
@@ -19,6 +19,38 @@ impl Trees<'_> {
         } else if self.has_waste() && page_cache.written_bytes() < PAGES_WRITTEN_BYTES_MAX / 4 {
             self.shrink_within_limits()?;
         }
+        self.close(key)
+    }
+
+    /// Deletes about this many bytes of the data that is marked for deletion, or copies a rest of up to
+    /// `copied_bytes_max`. Returns the key's new value, and whether marked data is left.
+    pub(crate) fn shed(
+        mut self,
+        key: &[u8],
+        bytes: usize,
+        copied_bytes_max: Option<usize>,
+    ) -> Result<(Bytes, bool), Fault> {
+        match copied_bytes_max {
+            Some(kept_bytes_max) => self.shrink(bytes, kept_bytes_max)?,
+            None => self.reclaim(bytes)?,
+        }
+        let has_more = self.has_marked();
+        Ok((self.close(key)?, has_more))
+    }
+
+    /// Whether any data is marked for deletion.
+    pub(crate) fn has_marked(&self) -> bool {
+        !self.state.dropped.is_empty() || self.state.trimmed > 0
+    }
+
+    /// Whether so much data is marked for deletion that it is worth writing pages for.
+    pub(crate) fn has_waste(&self) -> bool {
+        !self.state.dropped.is_empty() || self.state.trimmed >= self.trim_step().min(self.len().max(1))
+    }
+
+    /// Moves what no longer fits the key's own value into pages, and encodes that value.
+    fn close(mut self, key: &[u8]) -> Result<Bytes, Fault> {
+        let page_cache = self.sheaf.page_cache;
         if self.state.id.is_none() && self.head_bytes() > page_cache.page_bytes() {
             let id = page_cache.source.new_id();
             (self.state.id, self.sheaf) = (Some(id), Sheaf::new(page_cache, PageName { owner: key, id }, 0));
@@ -44,7 +76,8 @@ impl Trees<'_> {
         let (page_cache, state) = (self.sheaf.page_cache, self.state.clone());
         let mark = page_cache.mark();
         for divisor in [1, 8, 128] {
-            match if divisor == 1 { self.shrink() } else { self.reclaim(STREAM_RECLAIMED_BYTES / divisor) } {
+            let bytes = STREAM_RECLAIMED_BYTES / divisor;
+            match if divisor == 1 { self.shrink(bytes, REBUILT_BYTES.1) } else { self.reclaim(bytes) } {
                 // Leave a quarter of the limit free, because the command's own entry is yet to be written.
                 Ok(()) if page_cache.written_bytes() <= PAGES_WRITTEN_BYTES_MAX / 4 * 3 => break,
                 Ok(()) | Err(Fault::ReadsTooMuch | Fault::WritesTooMuch) => {
@@ -57,22 +90,18 @@ impl Trees<'_> {
         Ok(())
     }
 
-    /// Deletes a portion of the data that is marked for deletion. If much is marked and little stays, it copies the
-    /// rest into the key's own value instead, and leaves the old pages to the background cleanup.
-    fn shrink(&mut self) -> Result<(), Fault> {
-        let is_mostly_gone = self.state.bytes_of(self.state.trimmed) > STREAM_RECLAIMED_BYTES
-            && self.bytes() <= REBUILT_BYTES.1;
-        if is_mostly_gone && self.flatten(REBUILT_BYTES.1)? {
-            Ok(())
-        } else {
-            self.reclaim(STREAM_RECLAIMED_BYTES)
-        }
+    /// Deletes about `bytes` of the data that is marked for deletion. If more is marked and at most `kept_bytes_max`
+    /// stay, it copies the rest into the key's own value instead, and the old pages become orphans.
+    fn shrink(&mut self, bytes: usize, kept_bytes_max: usize) -> Result<(), Fault> {
+        let is_mostly_gone =
+            self.state.bytes_of(self.state.trimmed) > bytes && self.bytes() <= kept_bytes_max;
+        if is_mostly_gone && self.flatten(kept_bytes_max)? { Ok(()) } else { self.reclaim(bytes) }
     }
 
     /// Deletes about this many bytes of the trimmed entries, and of the dropped records.
     fn reclaim(&mut self, bytes: usize) -> Result<(), Fault> {
         self.delete_trimmed(self.state.trimmed.min((bytes / self.state.bytes_of(1).max(1)).max(1)))?;
-        let mut room = bytes / RECORD_BYTES;
+        let mut room = (bytes / RECORD_BYTES).max(1);
         while room > 0
             && let Some(prefix) = self.state.dropped.last()
         {
@@ -139,9 +168,5 @@ impl Trees<'_> {
         (self.state.roots[NEWEST], self.state.roots[RECORDS]) =
             (Node::of(0, entries)?, Node::of(0, records)?);
         Ok(true)
-    }
-
-    fn has_waste(&self) -> bool {
-        !self.state.dropped.is_empty() || self.state.trimmed >= self.trim_step().min(self.len().max(1))
     }
 }

@@ -16,6 +16,7 @@ mod in_place;
 mod steps;
 mod streams;
 mod strings;
+mod waste;
 
 /// A simulated shard. If `page_bytes` is 0, its collections are flat and have no pages.
 #[derive(Default)]

@@ -5,6 +5,9 @@ use crate::env::Env;
 use crate::limits::{CHECKPOINT_KEY_BYTES_MAX, STRONG_SWEEP_STEP_MS, STUCK_AT_ONCE};
 use crate::replica::ballot_of;
 use crate::requests::strong::redis::orphans::{Orphans, Suspects};
+use crate::requests::strong::redis::waste::Agenda;
+use crate::space::{Figures, Level, Verdict, Write};
+use crate::traffic::Gauge;
 use gtstore_engine::Outline;
 use gtstore_protocol::limits::{REAPED_AT_ONCE, RECEIPT_MS, REQUEST_TTL_MS, STUCK_MS};
 use gtstore_protocol::mutant::Mutant;
@@ -36,6 +39,17 @@ pub struct DeadKeys {
     aging: Ballot,
     aging_since: Instant,
     pub orphans: Orphans,
+    pub waste: Agenda,
+}
+
+/// How much a shard needs the room that its dead data takes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Need {
+    Room,
+    /// The keyspace is at its size limit or close to it. If it is a cache, it evicts live keys.
+    Evicting,
+    /// Writes are refused, for the keyspace's bound or for a lack of disk space or memory.
+    Refusing,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +77,8 @@ struct Walk {
     /// Whether the walk also looks for collections' pages that their key no longer refers to. That needs a checkpoint
     /// in this term, which makes this node's copy complete.
     judges_pages: bool,
+    /// Whether the shard was short of room when the walk began.
+    is_urgent: bool,
 }
 
 /// What one slice of a walk has found, apart from dead keys.
@@ -71,14 +87,33 @@ pub struct Findings {
     /// Keys that a transaction or a lease has kept from being removed for too long, such as old locks.
     pub stuck: Vec<Key>,
     pub suspects: Vec<Suspects>,
-    /// Keys whose values have expired. They are written as deleted, so that their keyspace notification is sent.
+    /// Keys whose values have expired. They are written as deleted, so that their keyspace notification is sent,
+    /// or so that they take no room while the key is kept for its receipts.
     pub expired: Vec<Key>,
+}
+
+impl Need {
+    pub fn of(shard: Shard, env: &Env) -> Self {
+        let usage = &env.traffic.usage;
+        let is_near_limit = |gauge: &Gauge| gauge.used + 2 * gauge.step_bytes() >= gauge.bytes_max();
+        if owners_lack_room(shard, env) || usage.level(shard.0, || 0, env.base.options.planted) == Level::Full
+        {
+            Self::Refusing
+        } else if usage.gauges.get(&shard.0).is_some_and(is_near_limit) {
+            Self::Evicting
+        } else {
+            Self::Room
+        }
+    }
 }
 
 impl DeadKeys {
     /// Handles the background sweep's visit to the shard. The leader has proposed up to the ballot `latest`, and has no
     /// checkpoint under way. Returns whether a scan of the shard's keys begins.
-    pub fn visit(&mut self, latest: Ballot, has_checkpoint: bool, env: &Env) -> bool {
+    pub fn visit(&mut self, shard: Shard, latest: Ballot, has_checkpoint: bool, env: &Env) -> bool {
+        if has_checkpoint {
+            self.waste.follow(latest, env);
+        }
         if env.now() >= self.aging_since.after_ms(kept_ms(env)) {
             self.aged = std::mem::replace(&mut self.aging, latest);
             self.aging_since = env.now();
@@ -87,13 +122,19 @@ impl DeadKeys {
         if time.latest < std::mem::replace(&mut self.visited, time.earliest) {
             // The cluster's time has gone back, so `due` may be too far ahead.
             self.due = WallMs(0);
+            self.waste.survey_again();
         }
         self.backlog = self.unremoved;
-        if (has_checkpoint && self.orphans.is_due(latest, env)) || self.due <= time.earliest {
+        // A shard that is short of room waits neither for the next search for orphans, nor for the receipts of its
+        // expired keys to age.
+        let is_urgent = (!self.orphans.is_at_rest() || self.due.0 <= time.earliest.0 + kept_ms(env))
+            && Need::of(shard, env) != Need::Room
+            && !env.is_planted(Mutant::SweepAtLeisure);
+        if (has_checkpoint && self.orphans.is_due(latest, env)) || self.due <= time.earliest || is_urgent {
             if has_checkpoint {
                 self.orphans.begin(self.aged, env.now().after_ms(kept_ms(env)));
             }
-            let walk = Walk { judges_pages: has_checkpoint, ..Walk::default() };
+            let walk = Walk { judges_pages: has_checkpoint, is_urgent, ..Walk::default() };
             (self.walk, self.due, self.unremoved) = (Some(walk), WallMs(u64::MAX), 0);
             self.batch = Batch::default();
         }
@@ -139,6 +180,11 @@ impl DeadKeys {
             if let Some(expiry) = outline.winner().and_then(|it| reported_expiry(it.stamp, it.expiry, env)) {
                 expired.extend((expiry <= now).then(|| key.clone()));
                 at = expiry;
+            } else if walk.is_urgent
+                && (now..WallMs(u64::MAX)).contains(&removable)
+                && has_expired(&outline, now)
+            {
+                expired.push(key.clone());
             }
             self.due = self.due.min(at);
             if walk.judges_pages && at == WallMs(u64::MAX) && PageName::of(&key).is_some() {
@@ -183,6 +229,7 @@ impl DeadKeys {
             && !self.has_batch()
             && self.backlog == 0
             && self.orphans.is_at_rest()
+            && self.waste.is_at_rest()
     }
 
     pub fn has_batch(&self) -> bool {
@@ -246,6 +293,18 @@ pub fn first_due(keyspace: KeyspaceId, stamp: Stamp, expiry: Option<WallMs>, env
 #[inline]
 fn reported_expiry(stamp: Stamp, expiry: Option<WallMs>, env: &Env) -> Option<WallMs> {
     expiry.filter(|&at| at > WallMs::DELETED && env.base.classes.sends(Event::EXPIRED) && !pins(stamp, env))
+}
+
+/// Whether this node or a majority of a shard's owners lacks the disk space or the memory for a put.
+pub fn owners_lack_room(shard: Shard, env: &Env) -> bool {
+    let figures = env.figures(shard, env.base.view.durability(shard.0));
+    let figures = Figures { level: Level::Room, is_evicting: false, ..figures };
+    matches!(figures.decide(Write::Put), Verdict::Refuse(_))
+}
+
+/// Whether a key still has a value, which has expired.
+fn has_expired(outline: &Outline, now: WallMs) -> bool {
+    outline.winner().and_then(|it| it.expiry).is_some_and(|expiry| expiry > WallMs::DELETED && expiry <= now)
 }
 
 /// The stamp of a register that a transaction or a lease still needs.

@@ -323,7 +323,8 @@ impl Lead {
     /// background sweep calls this periodically. Returns whether a scan has started.
     pub fn visit(&mut self, env: &Env) -> bool {
         self.check_term(env);
-        self.phase == Phase::Leading && self.dead.visit(self.ballot, self.has_checkpoint(env), env)
+        self.phase == Phase::Leading
+            && self.dead.visit(self.place.shard(), self.ballot, self.has_checkpoint(env), env)
     }
 
     /// Handles keys of which an owner has a stale copy. If the last checkpoint lacks a key, the other owners are told
@@ -492,6 +493,7 @@ impl Lead {
             outline.inspect(|outline| reaped = reaped.max(last_change(outline.highest_stamp()))).is_some()
         });
         self.dead.note_gone(found - dead.len());
+        self.dead.waste.forget(&dead);
         if env.is_planted(Mutant::NoReapedHorizon) {
             reaped = Stamp(0);
         }

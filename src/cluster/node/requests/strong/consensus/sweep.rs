@@ -5,6 +5,8 @@
 //! other, so a shard with many dead keys gets as many checkpoints as it needs. A shard in which this node is a learner
 //! asks its leader for a checkpoint.
 //!
+//! The collections of a shard that have waste are found beside the walks, by `redis::waste`.
+//!
 //! Old locks and records, and each directory of prepared transactions, are handed to the module `transaction`. A
 //! keyspace in which nothing happens and nothing is due is skipped.
 
@@ -17,6 +19,7 @@ use crate::limits::{
     STRONG_SWEEP_YIELD_MS,
 };
 use crate::requests::strong::redis::orphans::Suspects;
+use crate::requests::strong::redis::waste::Shedding;
 use gtstore_protocol::types::{Epoch, Instant, Key, KeyspaceId, SectorId, Shard};
 use gtstore_protocol::wire::peer::Address;
 use std::collections::{BTreeMap, VecDeque};
@@ -50,6 +53,7 @@ pub struct Sweep {
     pub expired: Vec<(Shard, Key)>,
     /// Whether the cleanup of what earlier scans have found is unfinished. The scans then wait.
     pub is_held_up: bool,
+    pub shedding: Shedding,
     /// Since when the sweep's next step has been postponed for a job.
     yields_since: Option<Instant>,
 }
@@ -80,7 +84,8 @@ impl Sweep {
         if env.now() >= self.pass_at {
             self.pass_on(budget + STRONG_SWEEP_KEYS / 2, leads, rounds, env);
         }
-        let is_busy = self.cursor.is_some() || !self.walking.is_empty();
+        self.shedding.step(leads, env);
+        let is_busy = self.cursor.is_some() || !self.walking.is_empty() || self.shedding.is_busy();
         self.look_at = if is_busy { env.now().after_ms(STRONG_SWEEP_STEP_MS) } else { self.pass_at };
     }
 
@@ -88,6 +93,7 @@ impl Sweep {
         if self.cursor.is_none() && !env.base.is_stopping {
             self.find_directories(env);
             self.follow_members(env);
+            self.shedding.begin_pass();
             env.replica.tend_frames(&env.base);
         }
         let mut from = self.cursor.take().unwrap_or((KeyspaceId::FIRST_STRONG, SectorId(0)));
@@ -189,6 +195,9 @@ impl Sweep {
         let lead = leads.of(shard, env);
         let begins_walk = self.may_walk(shard) && lead.visit(env);
         self.backlog += lead.dead.backlog();
+        if !lead.dead.waste.is_at_rest() {
+            self.shedding.add(shard);
+        }
         match begins_walk {
             true => self.walk_on(shard, budget, leads, rounds, env),
             false => lead.tend(None, rounds, env),

@@ -12,6 +12,7 @@ use super::ids::{CellId, FlightId, JobId};
 use super::job::{Job, Work};
 use crate::env::Env;
 use crate::limits::{BATCH_BYTES_MAX, FRAME_BYTES_FULL};
+use crate::requests::strong::redis::waste::Noted;
 use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard, WallMs};
 use gtstore_protocol::wire::peer::FrameId;
 use gtstore_values::events::Event;
@@ -40,6 +41,9 @@ pub struct Flight {
     /// For an atomic multi-key proposal: when the background sweep must next scan each sector, because one of the
     /// proposal's keys needs cleanup then.
     pub dues: Vec<(SectorId, WallMs)>,
+    /// For an atomic multi-key proposal: the values that may have waste. They join their shards' agendas at its end,
+    /// because the engine lacks them until then.
+    pub waste: Vec<(SectorId, Noted)>,
     pub bytes: usize,
     pub is_traced: bool,
     pub frame: FrameId,
@@ -82,6 +86,7 @@ impl Flights {
                 jobs: Vec::new(),
                 events: Vec::new(),
                 dues: Vec::new(),
+                waste: Vec::new(),
                 bytes: 0,
                 is_traced: false,
                 frame: FrameId::default(),

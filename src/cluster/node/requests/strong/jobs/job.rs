@@ -87,7 +87,7 @@ pub enum Work {
     Step(StepCall),
     /// Writes the register again, because an owner has a stale copy or the value has expired. Has a deadline.
     Rewrite(Instant),
-    /// Deletes orphaned pages or evicts keys. Has a deadline.
+    /// Deletes orphaned pages or waste, or evicts keys. Has a deadline.
     Reclaim(Removal, Instant),
 }
 

@@ -7,6 +7,7 @@ use super::leader::Leader;
 use crate::env::Env;
 use crate::requests::strong::consensus::count::{Decision, Proposer};
 use crate::requests::strong::consensus::dead::first_due;
+use crate::requests::strong::redis::waste::Noted;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{KeyspaceId, SectorId, WallMs};
 use gtstore_protocol::wire::peer::{Entry, Frame, FrameWriter, Motion, Proposal};
@@ -75,8 +76,12 @@ impl Leader {
         if matches!(kind, Kind::Hold | Kind::Merge) {
             self.rounds.frames.end(keyspace, frame);
         }
-        let dues = self.flights.all.remove(id).dues;
+        let Flight { dues, waste, .. } = self.flights.all.remove(id);
         self.remind_sweep(keyspace, &dues, env);
+        for (sector, noted) in waste.into_iter().filter(|_| !env.base.view.is_deleted(keyspace)) {
+            self.leads.of((keyspace, sector), env).dead.waste.note(noted, env.cluster_now());
+            env.replica.voter.voted_in.insert(keyspace);
+        }
         jobs
     }
 
@@ -127,6 +132,11 @@ impl Leader {
                     flight.dues.push((sector, due));
                 }
                 lead.dead.orphans.written = ballot;
+                match Noted::of(key, &open.register) {
+                    Some(noted) if flight.kind == Kind::Hold => flight.waste.push((sector, noted)),
+                    Some(noted) => lead.dead.waste.note(noted, rules.time.earliest),
+                    None => {}
+                }
             } else {
                 frame.add(Entry { sector, ballot, key, envelope: None });
             }

@@ -1,23 +1,34 @@
-//! The jobs that delete data without a client's request: pages that may be orphans (`redis::orphans`), and the keys
-//! that a bounded keyspace evicts.
+//! The jobs that delete data without a client's request: pages that may be orphans (`redis::orphans`), the waste
+//! in collections (`redis::waste`), and the keys that a bounded keyspace evicts.
 
 use super::attempt::{Asked, Attempt, Scope, Used};
 use super::job::{Job, JobParts, Later, Work};
 use super::latest::Reads;
 use super::leader::{Leader, Needs, RunResult};
 use crate::env::Env;
+use crate::limits::{SHED_BYTES, SHED_BYTES_WHEN_SHORT, SHED_DAMAGED_MS};
 use crate::requests::bounds::evictable;
+use crate::requests::strong::consensus::dead::owners_lack_room;
 use crate::requests::strong::redis::orphans::{Suspects, needs};
+use crate::space::{Shortage, Verdict, Write};
 use gtstore_engine::{Among, HashedKey};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::{Key, Shard, Stamp};
+use gtstore_protocol::ring::Durability;
+use gtstore_protocol::types::{Key, Shard, Stamp, WallMs};
+use gtstore_protocol::wire::peer::Entry;
 use gtstore_values::register::{Rules, may_be_collection};
+use gtstore_values::waste::{Portion, Shed, Waste, shed};
+
+/// An upper bound on the bytes that a deleted page takes in a frame, beside its key.
+const TOMBSTONE_BYTES: usize = Entry::OVERHEAD_BYTES + 64;
 
 /// What a job of [`Work::Reclaim`] deletes.
 #[derive(Debug)]
 pub enum Removal {
     /// Deletes these pages, unless their key still holds their collection.
     Orphans(Suspects),
+    /// Removes a portion of the waste in this key's collection, if it has any.
+    Waste { shard: Shard, key: Key },
     /// Evicts those of `keys` that may still be evicted, and lists them in `taken`.
     Victims { shard: Shard, keys: Vec<Key>, taken: Vec<Key> },
 }
@@ -27,6 +38,7 @@ impl Removal {
     pub fn home(&self) -> (Shard, Key) {
         match self {
             Removal::Orphans(suspects) => (suspects.shard, suspects.owner.clone()),
+            Removal::Waste { shard, key } => (*shard, key.clone()),
             Removal::Victims { shard, keys, .. } => (*shard, keys.first().cloned().unwrap_or_default()),
         }
     }
@@ -40,6 +52,7 @@ impl Leader {
         };
         match removal {
             Removal::Orphans(suspects) => self.delete_orphans(suspects, scope, reads, rules, env),
+            Removal::Waste { key, .. } => self.shed(key, scope, reads, rules, env),
             Removal::Victims { keys, taken, .. } => self.evict(keys, taken, scope, reads, rules, env),
         }
     }
@@ -59,6 +72,11 @@ impl Leader {
         {
             return Ok(Needs::Nothing);
         }
+        // The pages that do not fit stay suspected orphans too.
+        let is_short = is_disk_short(scope.home, env);
+        let bytes_max = if is_short { self.room_in_turn(SHED_BYTES_WHEN_SHORT, env)? } else { usize::MAX };
+        let page_bytes = suspects.pages.first().map_or(0, Key::len) + TOMBSTONE_BYTES;
+        let pages = &suspects.pages[..suspects.pages.len().min(bytes_max / page_bytes)];
         let mut attempt = Attempt::new(self, scope, reads, rules, env);
         let head = attempt.get_all(std::iter::once(Asked::new(&suspects.owner)), env)?.pop().flatten();
         // The collection's key is locked or unavailable, so the next scan of the shard tries again.
@@ -67,8 +85,65 @@ impl Leader {
             self.leads.of(suspects.shard, env).dead.orphans.doubts.remove(&suspects.id);
             return Ok(Needs::Nothing);
         }
-        attempt.delete_pages(&suspects.pages, env)?;
+        attempt.delete_pages(pages, env)?;
         Ok(attempt.commit(std::iter::once(head), env))
+    }
+
+    /// Removes a portion of a key's waste, or finds out when it will have some. Unless the job says otherwise, the key
+    /// is due again shortly.
+    fn shed(
+        &mut self,
+        key: &Key,
+        scope: Scope,
+        reads: &mut Reads,
+        rules: &Rules,
+        env: &mut Env,
+    ) -> RunResult {
+        let is_short = is_disk_short(scope.home, env);
+        let bytes_max = self.room_in_turn(if is_short { SHED_BYTES_WHEN_SHORT } else { SHED_BYTES }, env)?;
+        // Owners without room would refuse the new pages of a copy.
+        let may_copy = !owners_lack_room(scope.home, env) || env.is_planted(Mutant::CopyWithoutRoom);
+        let portion = Portion { bytes_max, may_copy };
+        // A state in an unsent proposal may never be chosen, so it does not show that the key has no waste.
+        let is_chosen =
+            self.cells.find(HashedKey::new(scope.home, key)).is_none_or(|id| self.cells[id].is_idle());
+        let mut attempt = Attempt::new(self, scope, reads, rules, env);
+        let head = attempt.get_all(std::iter::once(Asked::new(key)), env)?.pop().flatten();
+        let Some(mut head) = head else { return Ok(Needs::Nothing) };
+        let stored = head.register.held().stored.filter(|it| Waste::of(key, it.kind, &it.bytes).is_some());
+        let result = match &stored {
+            Some(stored) => {
+                attempt.with_pages(env, |page_cache| shed(key, stored, portion, rules, page_cache))?
+            }
+            None => Some(Shed::Nothing { next_ms: None }),
+        };
+        let due = match result {
+            Some(Shed::Portion { stored, has_more }) => {
+                head.register.replace(stored, Stamp(0), rules);
+                head.is_changed = true;
+                attempt.check_disk(std::iter::once(&head), env)?;
+                let needs = attempt.commit(std::iter::once(head), env);
+                if has_more && !env.is_planted(Mutant::ShedOnePortion) {
+                    self.leads.of(scope.home, env).dead.waste.set(key, Some(WallMs(0)));
+                }
+                return Ok(needs);
+            }
+            Some(Shed::Nothing { next_ms }) => next_ms.map(WallMs),
+            None => Some(WallMs(rules.time.earliest.0 + SHED_DAMAGED_MS)),
+        };
+        if is_chosen {
+            self.leads.of(scope.home, env).dead.waste.set(key, due);
+        }
+        Ok(Needs::Nothing)
+    }
+
+    /// What is left of `bytes` beside the changes of this turn's earlier jobs, with which a job may share its frame.
+    /// The job waits if that is less than half. It also waits for compaction when a client's delete would.
+    fn room_in_turn(&self, bytes: usize, env: &Env) -> Result<usize, Later> {
+        let job = Write::Job { bytes_in_flight: self.flights.bytes(|_| true) };
+        let may_run = env.replica.figures(Durability::Sync).decide(job) == Verdict::Go;
+        let drafted: usize = self.flights.drafts.iter().map(|&id| self.flights[id].bytes).sum();
+        if may_run && drafted <= bytes / 2 { Ok(bytes - drafted) } else { Err(Later::Pause) }
     }
 
     /// Evicts the keys that are still idle, that the keyspace's policy still lets go, and that no other job is changing
@@ -112,4 +187,12 @@ impl Leader {
         *taken = victims.iter().map(|victim| victim.key().clone()).collect();
         Ok(if victims.is_empty() { Needs::Nothing } else { attempt.commit(victims.into_iter(), env) })
     }
+}
+
+/// Whether a large frame may find no space on this node's disk, or on those of a majority. Its term would end then.
+fn is_disk_short(shard: Shard, env: &Env) -> bool {
+    let large = Write::Proposal { bytes: 2 * SHED_BYTES, drafted_bytes: 0 };
+    let is_short = env.replica.figures(Durability::Sync).decide(large) != Verdict::Go
+        || matches!(env.shortage_of_owners(shard), Some(Shortage::Disk(_)));
+    is_short && !env.is_planted(Mutant::ReclaimInLargeFrames)
 }

@@ -156,6 +156,9 @@ impl Leader {
     ) -> Result<(Progress, PageChanges), Later> {
         let before = matches!(basis, Basis::Draft { .. }).then(|| register.clone());
         let may_be_applied = job.work.may_be_applied();
+        if job.work.is_mirrored() && !job.is_read() {
+            self.leads.of(job.shard, env).dead.waste.note_mirror(env);
+        }
         self.try_with_pages(job, register, basis, holder, rules, env).inspect_err(|_| {
             job.work.discard_outcome(may_be_applied);
             if let Basis::Draft { cell, .. } = basis

@@ -8,6 +8,7 @@
 //! | [`replies`] | keeping long replies for a retry |
 //! | [`paging`] | the pages of large collections, as a job reads and changes them |
 //! | [`orphans`] | finding the pages whose collection is gone |
+//! | [`waste`] | finding the collections that have expired fields or trimmed entries |
 //! | [`claims`] | keys that a script at another node has claimed |
 //! | [`waiters`] | waking blocked commands |
 //! | [`line`](mod@line) | the order of the blocked commands at one key |
@@ -25,3 +26,4 @@ pub(super) mod orphans;
 pub(super) mod paging;
 pub(super) mod replies;
 pub(super) mod waiters;
+pub(super) mod waste;
