@@ -161,10 +161,15 @@ impl Gauge {
         share_bytes / 100 * BOUND_STEP_PERCENT
     }
 
-    /// The bytes that this node should evict. One that is within its share leaves that to the others.
+    /// The bytes that this node should evict. One that is within its share leaves that to the others, unless
+    /// they do not get it done: their keys may all lack a TTL.
     pub fn excess_bytes(&self) -> u64 {
         let over_share = self.own.bytes.saturating_sub(self.share_bytes());
-        match over_share.min(self.used.saturating_sub(self.bytes_max())) {
+        let over = self.used.saturating_sub(self.bytes_max());
+        let helps =
+            self.limits.spares_keys_without_ttl() && over > self.bytes_max() / 100 * BOUND_STEP_PERCENT;
+        let help = if helps { scaled(over, self.led.len() as u64, self.leaders.len() as u64) } else { 0 };
+        match over_share.min(over).max(help) {
             0 => 0,
             excess => excess + self.step_bytes(),
         }
@@ -224,6 +229,22 @@ pub fn scaled(bytes: u64, times: u64, parts: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use gtstore_protocol::ring::WhenFull;
+
+    #[test]
+    fn a_leader_within_its_share_evicts_for_one_whose_keys_may_all_lack_a_ttl() {
+        let excess = |when_full, peer_bytes| {
+            let limits = KeyspaceLimits { bytes_max: 10_000, when_full, ..KeyspaceLimits::DEFAULT };
+            let share = |bytes| Share { sectors: 1, bytes, ..Share::default() };
+            let (leaders, led, peers) =
+                (vec![None; 2], vec![SectorId(0)], [(NodeId(2), share(peer_bytes))].into());
+            let mut gauge = Gauge { leaders, led, peers, own: share(2000), ..Gauge::new(limits) };
+            gauge.add_up();
+            gauge.excess_bytes()
+        };
+        assert_eq!([excess(WhenFull::Evict, 8400), excess(WhenFull::EvictExpiring, 8050)], [0, 0]);
+        assert_eq!(excess(WhenFull::EvictExpiring, 8400), 250);
+    }
 
     #[test]
     fn keys_that_crowd_at_one_leader_count_once_before_the_others_report_and_while_their_sector_is_reported_twice()
