@@ -15,6 +15,7 @@
 use crate::log::record::Record;
 use crate::{DiskEvent, Engine, Reserve};
 use gtstore_protocol::memory::Pressure;
+use gtstore_protocol::mutant::Mutant;
 
 /// The allowance is the free space divided by this number. Compaction leaves a fifth of that space to other writes.
 const ALLOWANCE_PART: u64 = 16;
@@ -85,6 +86,9 @@ impl Engine {
     #[must_use]
     pub fn write_allowance(&self) -> Option<Allowance> {
         let free = self.free_bytes().filter(|&free| free < self.reserve().line(Pressure::Tight))?;
+        if self.settings.planted.is(Mutant::WriteWithoutAllowance) {
+            return None;
+        }
         let above_floor = free.saturating_sub(self.reserve().line(Pressure::Scarce));
         let granted = (free.min(self.settings.reserve_bytes) / ALLOWANCE_PART).max(ALLOWANCE_BYTES_MIN);
         let used = self.log.end().saturating_sub(self.headroom.allowed_from);
@@ -124,6 +128,9 @@ impl Engine {
     /// Gives writes half of the bytes that compaction has just freed, up to a whole allowance.
     pub(super) fn share_freed_bytes(&mut self) {
         let Headroom { allowed_from, garbage_bytes, .. } = self.headroom;
+        if self.settings.planted.is(Mutant::KeepFreedBytes) {
+            return;
+        }
         self.headroom.allowed_from = self.log.end().min(allowed_from + garbage_bytes / 2);
     }
 

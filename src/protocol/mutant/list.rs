@@ -588,6 +588,20 @@ mutants! {
     /// An owner at the highest stage of memory pressure refuses every write of a value, even to a key that it already
     /// holds. A pop such as LPOP, which would shrink a collection, then fails too.
     RefusePopsWithoutMemory,
+    /// Writes do not wait for compaction on a nearly full disk. Pipelined pops then take the space that it needs.
+    WriteWithoutAllowance,
+    /// Writes get nothing of what a compacted segment frees, and so wait until compaction has no work left.
+    KeepFreedBytes,
+    /// A leader proposes a pop that does not fit on its disk. Its own vote refuses it, which ends its term.
+    ProposeBeyondDisk,
+    /// A transaction takes a lock whose changes do not fit on the disk.
+    LockBeyondDisk,
+    /// A retry waits for compaction like a new write, while the receipt with its popped element grows old.
+    DelayRetryForCompaction,
+    /// A retry is refused if no majority has room for its writes, although its receipt has a popped element.
+    RefuseRetryWithoutRoom,
+    /// A batch of pops goes beyond its receipt although it has waited for a page, and so runs again for each page.
+    OutgrowColdBatch,
     /// An owner that is short of room goes on storing new values although the others are a majority without it. Its
     /// reserve is then gone when a failover needs it.
     VoteWhenSpare,

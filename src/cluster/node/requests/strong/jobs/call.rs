@@ -160,7 +160,11 @@ impl Call {
             Action::Delete => env.replica.delete_of(checked.key(request.key)),
             _ => space::Write::Delete { is_new: false },
         };
-        if write.attempt > 0 && asked == space::Write::Put && env.shortage_of_owners(shard).is_some() {
+        if write.attempt > 0
+            && asked == space::Write::Put
+            && env.shortage_of_owners(shard).is_some()
+            && !env.is_planted(Mutant::RefuseRetryWithoutRoom)
+        {
             // No owner may run the write now. An earlier attempt may have run, though, and its receipt may hold a
             // popped element. Reading that takes no room.
             call.checked.only_recalls = true;

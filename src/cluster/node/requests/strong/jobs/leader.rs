@@ -14,6 +14,7 @@ use crate::requests::strong::redis::long::LongSteps;
 use crate::requests::strong::redis::mirrors::{MirrorDrafts, MirrorJournal};
 use crate::requests::strong::redis::waiters::Waiters;
 use crate::space::{Verdict, Write};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{KeyspaceId, SectorId, Shard, Term};
 use gtstore_protocol::wire::peer::{Entry, Led, Step};
@@ -107,6 +108,7 @@ impl Leader {
         let drafted_bytes = self.flights.drafts.iter().map(|&id| self.flights[id].bytes).sum();
         match env.replica.figures(Durability::Sync).decide(Write::Proposal { bytes, drafted_bytes }) {
             Verdict::Go => Ok(()),
+            _ if env.is_planted(Mutant::ProposeBeyondDisk) => Ok(()),
             Verdict::Wait | Verdict::Evict => Err(Later::Space),
             Verdict::Refuse(_) => Err(Later::DiskFull),
         }

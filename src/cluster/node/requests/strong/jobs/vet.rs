@@ -12,6 +12,7 @@ use crate::space::{Figures, Level, Shortage, Verdict, Write};
 use gtstore_protocol::limits::links::WHOLE_BYTES_MAX;
 use gtstore_protocol::limits::{LARGE_IN_FLIGHT_BYTES_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::memory::Pressure;
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::wire::client::{Action, Rejection};
 use gtstore_protocol::wire::peer::{Step, StepReply};
 use gtstore_values::register::Rules;
@@ -85,7 +86,7 @@ impl Strong {
             (self.cautions.has_large, waits) =
                 (bytes > VALUE_BYTES_MAX, waits || ahead_bytes > LARGE_IN_FLIGHT_BYTES_MAX);
         }
-        waits |= job.waits_for_compaction()
+        waits |= job.waits_for_compaction(env)
             && figures.decide(Write::Job { bytes_in_flight: flights.bytes(|_| true) }) == Verdict::Wait;
         // Two kinds of write pass here although they have no room: a Redis batch in a full keyspace, whose commands are
         // refused one by one, and a retry, which may only need its stored result.
@@ -137,9 +138,10 @@ impl Job {
     /// Whether the job waits for compaction on a nearly full disk, as most writes of clients do. A call's retry does
     /// not wait, because its receipt may hold a popped element. Nor does the renewal of a lease, which could end
     /// meanwhile.
-    fn waits_for_compaction(&self) -> bool {
+    fn waits_for_compaction(&self, env: &Env) -> bool {
         let renews = |action: &Action| matches!(action, Action::Lease { .. }) && !action.adds_value();
-        self.serves_client() && !self.is_read() && !self.work.may_be_applied() && !self.has_action(renews)
+        let is_retry = self.work.may_be_applied() && !env.is_planted(Mutant::DelayRetryForCompaction);
+        self.serves_client() && !self.is_read() && !is_retry && !self.has_action(renews)
     }
 
     /// Whether the job may apply an action for which `is_meant` holds.

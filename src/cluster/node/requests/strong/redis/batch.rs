@@ -9,6 +9,7 @@ use crate::requests::strong::jobs::attempt::{Asked, Attempt, Reached, Scope};
 use crate::requests::strong::jobs::job::{Job, JobParts, Later, Work};
 use crate::requests::strong::jobs::leader::{Leader, Needs, RunResult, wait_for_time};
 use crate::space::{Verdict, Write};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_values::limits::REDIS_RUNS_BYTES;
 use gtstore_values::register::{Ran, Rules, reply_key};
 use gtstore_values::runs::{BatchKey, KeyAccess};
@@ -27,7 +28,8 @@ impl Leader {
             // the other, and the whole batch runs again after each wait for one. And a full disk needs small frames.
             let has_room =
                 env.decide(Write::Optional, scope.home, call.checked.settings.durability) == Verdict::Go;
-            batch.may_outgrow_receipt = rules.has_reply_registers && !call.is_cold && has_room;
+            let is_cold = call.is_cold && !env.is_planted(Mutant::OutgrowColdBatch);
+            batch.may_outgrow_receipt = rules.has_reply_registers && !is_cold && has_room;
             batch.line_up(|key, awaited, waiter| self.waiters.ahead_of(keyspace, awaited, key, waiter, env));
         }
         let long = call.is_long.then(|| long_limits(env)).flatten();
