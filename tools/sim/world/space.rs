@@ -6,6 +6,7 @@
 use super::World;
 use crate::process::{ProcId, Running};
 use gtstore_engine::{DiskEvent, DiskRequest};
+use gtstore_protocol::memory::Budget;
 
 /// The log thread looks at the free space after this many microseconds, or once it has written the free bytes divided
 /// by [`DISK_LOOK_PART`].
@@ -18,7 +19,7 @@ const MEMORY_LOOK_US: u64 = 4000;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sizes {
     pub(crate) disk_bytes: u64,
-    /// This, `segment_bytes` and `memory_bytes` are options, which take effect at the next start.
+    /// This and `segment_bytes` are options, which take effect at the next start.
     pub(crate) reserve_bytes: u64,
     pub(crate) segment_bytes: u64,
     pub(crate) memory_bytes: u64,
@@ -88,13 +89,16 @@ impl World {
     /// Gives a node a reading of its memory if one is due. The allocator wastes nothing, so the resident memory is what
     /// the engine counts.
     pub(super) fn measure_memory(&mut self, proc: ProcId) {
-        let Some(&Sizes { buffer_bytes, .. }) = self.sizes.get(&proc) else { return };
+        let Some(&Sizes { memory_bytes, buffer_bytes, .. }) = self.sizes.get(&proc) else { return };
         let process = &mut self.procs[proc.0];
         let Running::Node(node) = &mut process.running else { return };
         if self.now_us < process.meters.memory_due_us && !node.awaits_reading() {
             return;
         }
         process.meters.memory_due_us = self.now_us + MEMORY_LOOK_US;
+        if node.budget().bytes != memory_bytes {
+            node.set_budget(Budget { bytes: memory_bytes });
+        }
         let (held, before) = (node.engine().memory(), node.memory_pressure());
         let resident_bytes = held.index_bytes + held.cache_bytes + held.buffer_bytes + buffer_bytes;
         let allowance = node.note_memory(resident_bytes, buffer_bytes);

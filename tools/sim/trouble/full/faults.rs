@@ -3,7 +3,7 @@
 use super::Run;
 use super::books::{Place, Request};
 use super::load::Mix;
-use super::plan::{KIB, Shortage, draw_machine};
+use super::plan::draw_machine;
 use crate::insist;
 use crate::process::ProcId;
 use crate::swarm::one_of;
@@ -24,21 +24,26 @@ enum Failure {
 }
 
 impl Run {
-    /// Changes the size of one machine's disk or of its buffers. Neither is a failure.
+    /// Changes the size of one machine's disk, its memory budget, or its buffers. None of this is a failure.
     pub(super) fn change_sizes(&mut self) {
         let proc = self.stage.nodes[self.stage.rng.index(self.stage.nodes.len())];
-        let used = self.stage.world.procs[proc.0].disk.used();
-        let (rng, sizes) = (&mut self.stage.rng, self.stage.world.sizes[&proc]);
-        let reserve = sizes.reserve_bytes;
-        let (disk_bytes, buffer_bytes) = match rng.below(4) {
-            // A server sets half of its reserve aside, which other programs cannot take.
-            0 | 1 => ((used + rng.range(reserve / 2, reserve * 3 / 2)).max(2 * reserve + 512 * KIB), 0),
-            2 => (sizes.disk_bytes + rng.below(reserve), 0),
-            _ => (sizes.disk_bytes, sizes.memory_bytes / 100 * rng.range(10, 70)),
-        };
-        self.stage
-            .world
-            .resize_machine(proc, |it| (it.disk_bytes, it.buffer_bytes) = (disk_bytes, buffer_bytes));
+        let (used, rng) = (self.stage.world.procs[proc.0].disk.used(), &mut self.stage.rng);
+        self.stage.world.resize_machine(proc, |sizes| {
+            let reserve = sizes.reserve_bytes;
+            match rng.below(5) {
+                // A server sets half of its reserve aside, which other programs cannot take.
+                0 | 1 => {
+                    sizes.disk_bytes = (used + rng.range(reserve / 2, reserve * 3 / 2)).max(5 * reserve / 2)
+                }
+                2 => sizes.disk_bytes += rng.below(reserve),
+                3 => sizes.buffer_bytes = sizes.memory_bytes / 100 * rng.range(10, 70),
+                _ => {
+                    let is_small = !rng.once_in(4);
+                    let memory_bytes = draw_machine(rng, self.plan.shortage, is_small).memory_bytes;
+                    (sizes.memory_bytes, sizes.buffer_bytes) = (memory_bytes, 0);
+                }
+            }
+        });
     }
 
     /// Lets one node fail, demands service from the others, and brings it back.
@@ -67,7 +72,7 @@ impl Run {
         self.stage.world.blocked.clear();
         self.stage.world.resize_machine(proc, |sizes| sizes.disk_bytes = disk_bytes);
         if !self.stage.world.procs[proc.0].is_up() {
-            self.restart(proc)?;
+            self.stage.start(proc)?;
         }
         let until_ms = self.stage.now_ms() + WHOLE_MS;
         while self.stage.world.procs[proc.0].disk_full || !self.stage.world.is_whole(self.stage.nodes.len()) {
@@ -95,16 +100,6 @@ impl Run {
                 world.resize_machine(proc, |sizes| sizes.disk_bytes = used);
             }
         }
-    }
-
-    /// Starts a node again, sometimes with another memory budget.
-    fn restart(&mut self, proc: ProcId) -> Result<(), String> {
-        if self.plan.shortage != Shortage::Disk && self.stage.rng.once_in(2) {
-            let is_small = !self.stage.rng.once_in(4);
-            let bytes = draw_machine(&mut self.stage.rng, self.plan.shortage, is_small).memory_bytes;
-            self.stage.world.resize_machine(proc, |it| (it.memory_bytes, it.buffer_bytes) = (bytes, 0));
-        }
-        self.stage.start(proc)
     }
 
     /// The index of the node that leads the strong keys, or the first sector of them.

@@ -8,7 +8,7 @@ use crate::world::Sizes;
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::ring::{Durability, LostPops};
 
-pub(super) const KIB: u64 = 1 << 10;
+const KIB: u64 = 1 << 10;
 pub(super) const MIB: u64 = 1 << 20;
 
 /// What runs out.
@@ -31,7 +31,7 @@ pub(super) struct Plan {
     /// The bound of the keyspace that evicts.
     pub(super) cache_bound_bytes: u64,
     pub(super) is_cache_strong: bool,
-    /// Whether nearly all writes go to the keyspace that evicts, whose bound is then beyond every machine.
+    /// Whether nearly all writes go to the keyspace that evicts, which then has no bound.
     pub(super) is_cache_flooded: bool,
     /// The size of each node's cache of values.
     pub(super) cache_bytes: usize,
@@ -55,7 +55,7 @@ impl Plan {
             has_failures: !rng.once_in(3),
             durability: one_of(rng, &[Durability::Sync, Durability::Sync, Durability::Os]),
             lost_pops: one_of(rng, &[LostPops::Return, LostPops::Drop]),
-            cache_bound_bytes: if is_cache_flooded { 1 << 30 } else { rng.range(50 * KIB, 300 * KIB) },
+            cache_bound_bytes: if is_cache_flooded { 0 } else { rng.range(50 * KIB, 300 * KIB) },
             is_cache_strong: is_redis || rng.once_in(2),
             is_cache_flooded,
             cache_bytes: one_of(rng, &[0, 256 << 10, 8 << 20]),
