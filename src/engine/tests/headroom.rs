@@ -1,12 +1,14 @@
 //! Tests that writes on a nearly full disk wait for compaction, and go on when it has nothing to do.
 
 use super::*;
+use gtstore_protocol::mutant::Mutant;
 
 const RESERVE_BYTES: u64 = 4 << 20;
 const VALUE_BYTES: usize = 100_000;
 
-fn bench_with_free(bytes: u64) -> Bench {
-    let settings = EngineSettings { reserve_bytes: RESERVE_BYTES, segment_bytes: 1 << 20, ..settings() };
+fn bench_with_free(bytes: u64, planted: Planted) -> Bench {
+    let settings =
+        EngineSettings { reserve_bytes: RESERVE_BYTES, segment_bytes: 1 << 20, planted, ..settings() };
     let mut bench = Bench::open_with(SimDisk::default(), settings);
     bench.turn();
     bench.engine.on_disk(DiskEvent::Free(bytes));
@@ -33,15 +35,21 @@ fn is_overdrawn(engine: &Engine) -> bool {
 
 #[test]
 fn writes_stop_at_the_floor_although_the_disk_has_not_reported_them_yet() {
-    let mut bench = bench_with_free(3 * RESERVE_BYTES);
+    let mut bench = bench_with_free(3 * RESERVE_BYTES, Planted::NONE);
     assert_eq!(bench.engine.write_allowance(), None);
     let written = write_until(&mut bench, 1, must_wait) * VALUE_BYTES as u64;
     assert!(written.abs_diff(3 * RESERVE_BYTES - RESERVE_BYTES / 4 * 3) < VALUE_BYTES as u64, "{written}");
 }
 
 #[test]
+fn a_disk_below_the_floor_gives_writes_an_allowance() {
+    let has_one = |planted| bench_with_free(RESERVE_BYTES / 2, planted).engine.write_allowance().is_some();
+    assert_eq!([Planted::NONE, Planted::one(Mutant::WriteWithoutAllowance)].map(has_one), [true, false]);
+}
+
+#[test]
 fn below_the_floor_the_allowance_is_renewed_once_compaction_has_seen_the_writes() {
-    let mut bench = bench_with_free(RESERVE_BYTES / 2);
+    let mut bench = bench_with_free(RESERVE_BYTES / 2, Planted::NONE);
     assert_eq!(write_until(&mut bench, 1, must_wait), 2);
     assert!(!is_overdrawn(&bench.engine));
     assert_eq!(write_until(&mut bench, 10, is_overdrawn), 2);
@@ -54,8 +62,8 @@ fn below_the_floor_the_allowance_is_renewed_once_compaction_has_seen_the_writes(
 }
 
 /// Fills eight segments, of which a fifth is garbage, and uses up the allowance of a disk below the floor.
-fn bench_with_garbage() -> Bench {
-    let mut bench = bench_with_free(u64::MAX);
+fn bench_with_garbage(planted: Planted) -> Bench {
+    let mut bench = bench_with_free(u64::MAX, planted);
     for seq in 1..=88 {
         let key = if seq % 5 == 0 { "replaced".to_owned() } else { seq.to_string() };
         bench.write(SHARD, &key, seq, value(VALUE_BYTES));
@@ -67,19 +75,25 @@ fn bench_with_garbage() -> Bench {
 
 #[test]
 fn writes_go_on_after_each_segment_of_a_long_compaction() {
-    let mut bench = bench_with_garbage();
-    let turns = (0..100).find(|_| {
-        bench.turn();
-        !must_wait(&bench.engine)
-    });
-    assert!(turns.is_some_and(|turns| turns > 0), "{turns:?}");
-    let (log_bytes, live_bytes) = bench.engine.log_bytes();
-    assert!(log_bytes - live_bytes > 10 * VALUE_BYTES as u64, "{log_bytes} bytes, {live_bytes} live");
+    for (planted, goes_on) in [(Planted::NONE, true), (Planted::one(Mutant::KeepFreedBytes), false)] {
+        let mut bench = bench_with_garbage(planted);
+        let turns = (0..100).find(|_| {
+            bench.turn();
+            !must_wait(&bench.engine)
+        });
+        assert!(turns.is_some_and(|turns| turns > 0), "{turns:?}");
+        let (log_bytes, live_bytes) = bench.engine.log_bytes();
+        assert_eq!(
+            log_bytes - live_bytes > 10 * VALUE_BYTES as u64,
+            goes_on,
+            "{log_bytes} bytes, {live_bytes} live"
+        );
+    }
 }
 
 #[test]
 fn writes_do_not_wait_for_a_compaction_that_cannot_read() {
-    let mut bench = bench_with_garbage();
+    let mut bench = bench_with_garbage(Planted::NONE);
     bench.failed = Some(0);
     bench.turns(20);
     assert!(bench.failed > Some(1) && !must_wait(&bench.engine));

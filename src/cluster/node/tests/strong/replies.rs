@@ -166,11 +166,22 @@ fn without_room_for_its_writes_a_retry_gets_its_replies_and_runs_nothing() {
     let id = cluster.begin_of(2, &lanes(), &Write { attempt: 1, ..new });
     assert_eq!(cluster.answer(id), "unknown");
     assert_eq!(cluster.node(2).engine().names(SHARD, None).filter(|name| name[..] == *b"b").count(), 0);
+
+    let mut cluster = Cluster::with_jobs(&[7], Planted::one(Mutant::RefuseRetryWithoutRoom));
+    let ran = cluster.batch_of(&["SET a 1", "LPOP jobs"]);
+    cluster.replies(1, &lanes(), &ran);
+    cluster.set_free(&[3], 999);
+    cluster.pass(2000);
+    cluster.connect(&[2, 3]);
+    let id = cluster.begin_of(2, &lanes(), &Write { attempt: 1, ..ran });
+    cluster.until(|cluster| cluster.results.contains_key(&id));
+    assert!(!matches!(KeyResult::of(&cluster.results[&id]), KeyResult::Redis(_)));
 }
 
-#[test]
-fn a_pop_that_does_not_fit_on_the_disk_is_refused_without_an_election() {
-    let options = Options { disk_reserve_bytes: 1_000_000, ..options("") };
+/// Pops too much for the disks in a batch, on one key and in a transaction. Returns the cluster, the pop on one key,
+/// the three answers, and whether there was an election.
+fn pop_too_much(planted: Planted) -> (Cluster, Write, [String; 3], bool) {
+    let options = Options { disk_reserve_bytes: 1_000_000, planted, ..options("") };
     let mut cluster = Cluster::with(3, 3, Durability::Sync, options);
     cluster.push_jobs(&[200_000, 200_001]);
     cluster.set_free(&[1, 2, 3], 700_000);
@@ -179,15 +190,27 @@ fn a_pop_that_does_not_fit_on_the_disk_is_refused_without_an_election() {
     let before = elections(&cluster);
     let (batch, single) = (cluster.batch_of(&["LPOP jobs"]), cluster.on_jobs("LPOP jobs"));
     let ids = [cluster.begin_of(1, &lanes(), &batch), cluster.submit_of(2, b"jobs", &single)];
-    assert_eq!(ids.map(|id| cluster.answer(id)), ["disk full"; 2]);
+    let [of_batch, of_single] = ids.map(|id| cluster.answer(id));
 
     let pop = Op::new("jobs", Head::default().run_all(&[call("LPOP jobs")], 1));
     let transaction = cluster.call(&TransactionCall::Run(of([pop, Op::delete("other")])));
     let id = cluster.submit(2, &transaction);
-    assert_eq!((&cluster.answer(id)[..], elections(&cluster)), ("failed", before));
+    let answers = [of_batch, of_single, cluster.answer(id)];
+    let has_elected = elections(&cluster) != before;
+    (cluster, single, answers, has_elected)
+}
 
+#[test]
+fn a_pop_that_does_not_fit_on_the_disk_is_refused_without_an_election() {
+    let refused = (["disk full", "disk full", "failed"].map(str::to_owned), false);
+    let (mut cluster, single, answers, has_elected) = pop_too_much(Planted::NONE);
+    assert_eq!((answers, has_elected), refused);
     cluster.set_free(&[1, 2, 3], 7_000_000);
     assert_eq!(lengths(decode_replies(cluster.replies(1, b"jobs", &single))), "200000");
+    for bug in [Mutant::ProposeBeyondDisk, Mutant::LockBeyondDisk] {
+        let (_, _, answers, has_elected) = pop_too_much(Planted::one(bug));
+        assert_ne!((answers, has_elected), refused, "with {bug:?}");
+    }
 }
 
 #[test]
@@ -200,31 +223,38 @@ fn a_pop_that_the_other_owners_had_no_space_to_hold_is_recovered_with_its_reply(
 
 #[test]
 fn a_retry_and_the_renewal_of_a_lease_do_not_wait_for_compaction() {
-    // No segment is sealed, which would sync it.
-    let options = Options { segment_bytes: 1 << 20, reap_after_ms: RECEIPT_MS, ..options("") };
-    let mut cluster = Cluster::with(3, 3, Durability::Sync, options);
-    cluster.push_jobs(&[7]);
-    let lease = |holder: &'static str| Action::Lease { holder: holder.into(), ms: 60_000 };
-    assert_eq!(cluster.act(1, lease("me")), "applied");
-    let pop = cluster.batch_of(&["LPOP jobs"]);
-    let first = cluster.replies(1, &lanes(), &pop);
-    cluster.set_string("filler", 4000);
-    cluster.set_free(&[1, 2, 3], 999);
-    cluster.pass(2000);
-    // Compaction cannot look at what is not synced, so the allowance is not renewed.
-    cluster.host(1).is_stalled = true;
-    while cluster.node(1).engine().write_allowance().is_none_or(|allowance| allowance.bytes > 0) {
-        let rewrite = cluster.command(Condition::Always, Action::Expire(60_000));
-        let id = cluster.begin_of(1, b"filler", &rewrite);
-        assert_eq!(cluster.answer(id), "applied");
-    }
-    let delete = cluster.command(Condition::Always, Action::Delete);
-    let waiting = cluster.begin_of(1, b"filler", &delete);
-    assert_eq!(cluster.replies(1, &lanes(), &Write { attempt: 1, ..pop }), first);
-    assert_eq!(cluster.act(1, lease("")), "applied");
-    assert_eq!(cluster.results.get(&waiting), None);
-    cluster.host(1).is_stalled = false;
-    assert_eq!(cluster.answer(waiting), "applied");
+    shows(Mutant::DelayRetryForCompaction, ["answered"], ["waits"], |planted| {
+        // No segment is sealed, which would sync it.
+        let options = Options { segment_bytes: 1 << 20, reap_after_ms: RECEIPT_MS, planted, ..options("") };
+        let mut cluster = Cluster::with(3, 3, Durability::Sync, options);
+        cluster.push_jobs(&[7]);
+        let lease = |holder: &'static str| Action::Lease { holder: holder.into(), ms: 60_000 };
+        assert_eq!(cluster.act(1, lease("me")), "applied");
+        let pop = cluster.batch_of(&["LPOP jobs"]);
+        let first = cluster.replies(1, &lanes(), &pop);
+        cluster.set_string("filler", 4000);
+        cluster.set_free(&[1, 2, 3], 999);
+        cluster.pass(2000);
+        // Compaction cannot look at what is not synced, so the allowance is not renewed.
+        cluster.host(1).is_stalled = true;
+        while cluster.node(1).engine().write_allowance().is_none_or(|allowance| allowance.bytes > 0) {
+            let rewrite = cluster.command(Condition::Always, Action::Expire(60_000));
+            let id = cluster.begin_of(1, b"filler", &rewrite);
+            assert_eq!(cluster.answer(id), "applied");
+        }
+        let delete = cluster.command(Condition::Always, Action::Delete);
+        let waiting = cluster.begin_of(1, b"filler", &delete);
+        let retry = cluster.begin_of(1, &lanes(), &Write { attempt: 1, ..pop });
+        assert_eq!(cluster.act(1, lease("")), "applied");
+        cluster.pass(100);
+        let is_answered = cluster.results.get(&retry).is_some_and(
+            |result| matches!(KeyResult::of(result), KeyResult::Redis(replies) if replies.encoded() == first),
+        );
+        assert_eq!(cluster.results.get(&waiting), None);
+        cluster.host(1).is_stalled = false;
+        assert_eq!(cluster.answer(waiting), "applied");
+        [if is_answered { "answered" } else { "waits" }.to_owned()]
+    });
 }
 
 #[test]
@@ -292,13 +322,15 @@ fn an_erasure_waits_for_a_reply_register() {
 
 #[test]
 fn a_batch_of_pops_that_has_waited_for_a_page_is_cut_at_its_receipt() {
-    let mut cluster = Cluster::with_jobs(&[1000; 100], Planted::NONE);
-    let mut popped_at = |at: u32| {
-        let pops = cluster.batch_of(&["LPOP jobs"; 40]);
-        let runs = decode_progress(cluster.replies(at, &lanes(), &pops)).unwrap();
-        cluster.connect(&[2, 3]);
-        runs.iter().map(|run| run.count).sum::<usize>()
-    };
-    // The second leader must recover each page in its own term.
-    assert_eq!([popped_at(1), popped_at(2)], [40, 13]);
+    shows(Mutant::OutgrowColdBatch, ["40", "13"], ["40", "40"], |planted| {
+        let mut cluster = Cluster::with_jobs(&[1000; 100], planted);
+        let mut popped_at = |at: u32| {
+            let pops = cluster.batch_of(&["LPOP jobs"; 40]);
+            let runs = decode_progress(cluster.replies(at, &lanes(), &pops)).unwrap();
+            cluster.connect(&[2, 3]);
+            runs.iter().map(|run| run.count).sum::<usize>()
+        };
+        // The second leader must recover each page in its own term.
+        [popped_at(1), popped_at(2)].map(|count| count.to_string())
+    });
 }
