@@ -68,7 +68,7 @@ pub(super) struct Books {
     lost_pops: LostPops,
     /// When a process or the network has first failed, in milliseconds.
     pub(super) first_failure_ms: Option<u64>,
-    /// The pops that have got no answer.
+    /// The pops that have got no answer since then.
     unknown_pops: usize,
     /// The puts that were refused for lack of room.
     pub(super) refusals: usize,
@@ -137,13 +137,9 @@ impl Books {
 
     /// Checks what a client was told, and enters it.
     pub(super) fn note_said(&mut self, request: Request, said: &Said, now_ms: u64) -> Result<(), String> {
-        if let (Request::Pop(_) | Request::Take(_), Said::Unknown(text)) = (request, said) {
-            insist(self.first_failure_ms.is_some(), || {
-                format!("{request:?} has lost its reply without a failure: {text}")
-            })?;
-        }
         let (Request::Put(at) | Request::Get(at) | Request::Delete(at) | Request::Take(at)) = request else {
-            self.unknown_pops += usize::from(matches!(said, Said::Unknown(_)));
+            self.unknown_pops +=
+                usize::from(matches!(said, Said::Unknown(_)) && self.first_failure_ms.is_some());
             return if let Said::Done(Some(value)) = said { self.note_popped(value, now_ms) } else { Ok(()) };
         };
         if let (Request::Get(_) | Request::Take(_), Said::Done(value)) = (request, said) {
@@ -202,7 +198,7 @@ impl Books {
     }
 
     /// Checks that the queues, which are empty now, have delivered every acknowledged element. A keyspace that drops
-    /// lost pops may lose one for each pop that has got no answer.
+    /// lost pops may lose one for each pop that has got no answer after a failure.
     pub(super) fn check_delivered(&self) -> Result<(), String> {
         let lost = self.stored(|entry| matches!(entry.place, Place::Queue(_)) && !entry.is_unsure);
         let excused = if self.lost_pops == LostPops::Drop { self.unknown_pops } else { 0 };

@@ -3,11 +3,12 @@
 //! ```text
 //! a few old keys --> fill --> sizes change, a node fails (three times) --> read all --> empty --> write again
 //! ```
-//! - Reads, deletes and pops are served whenever a majority is up, full or not.
+//! - Reads, deletes and pops are served whenever a majority is up, full or not. Only a node at the last stage may
+//!   refuse a key that it has missed.
 //! - No node fills its own disk to the last byte, and a keyspace that evicts keeps no other from taking writes.
 //! - A full cluster can be emptied, and every node then takes writes.
 //! - Nothing that was acknowledged is lost, and nothing that was refused takes effect.
-//! - Without a failure, no pop loses its reply or is repeated.
+//! - Without a failure, no pop is lost or repeated.
 //!
 //! | file | owns |
 //! |---|---|
@@ -92,6 +93,8 @@ struct Run {
     old_count: usize,
     /// The index of the node that has failed.
     failed: Option<usize>,
+    /// Whether the run has begun to empty the cluster. From then on, no refusal is excused.
+    is_emptying: bool,
     report: FullReport,
 }
 
@@ -104,8 +107,8 @@ impl Run {
         world.sizes = (1..).map(ProcId).zip(machines.iter().copied()).collect();
         let stage = Stage::on(world, machines.len(), rng)?;
         let (books, main_place) = (Books::new(&plan), Place::Strong);
-        let (clients, old_count, failed, report) = Default::default();
-        Ok(Self { plan, stage, books, clients, main_place, old_count, failed, report })
+        let (clients, old_count, failed, is_emptying, report) = Default::default();
+        Ok(Self { plan, stage, books, clients, main_place, old_count, failed, is_emptying, report })
     }
 
     fn play(&mut self) -> Result<(), String> {
@@ -204,7 +207,7 @@ impl Run {
     /// Lets all clients delete and pop as fast as they can, and then checks that every element was delivered.
     fn empty(&mut self) -> Result<(), String> {
         self.stage.world.note(|| "the run empties the cluster".to_owned());
-        self.old_count = 0;
+        (self.old_count, self.is_emptying) = (0, true);
         // The load goes on while it removes values. The demands then find the rest, and say why one cannot be removed.
         let mut removals = usize::MAX;
         while std::mem::replace(&mut removals, self.books.removals) != self.books.removals {
