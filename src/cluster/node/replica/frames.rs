@@ -82,6 +82,14 @@ impl Frames {
         self.held.get(&(keyspace, id)).is_some_and(|held| held.is_merged)
     }
 
+    /// The bytes that the held frames, but for `known`, may still add to the log. A frame is logged again if its
+    /// staged records' segment is sealed, and its merge then logs its registers too.
+    pub fn owed_bytes(&self, known: Option<(KeyspaceId, FrameId)>) -> u64 {
+        let others = self.held.iter().filter(|(name, _)| Some(**name) != known);
+        let copies = |held: &Held| u64::from(held.logged.staged.is_some()) + u64::from(!held.is_merged);
+        others.map(|(_, held)| copies(held) * held.frame.bytes().len() as u64).sum()
+    }
+
     /// Whether any held frame has keys of a shard.
     pub(super) fn has_keys_of(&self, (keyspace, sector): Shard) -> bool {
         self.of(keyspace).any(|(_, held)| held.ballot_in(sector).is_some())

@@ -5,7 +5,7 @@
 use super::Replica;
 use super::memory::Reading;
 use crate::space::caches::Resource;
-use crate::space::{self, Figures, HELD_COPIES, Haste, RECOVERY_COPIES, Verdict, Write};
+use crate::space::{self, Figures, HELD_COPIES, Haste, RECOVERY_COPIES, SMALL_FRAME_BYTES, Verdict, Write};
 use gtstore_engine::{DiskEvent, HashedKey, Kind, MemoryUse};
 use gtstore_protocol::limits::SPACE_PERCENT_TIGHT;
 use gtstore_protocol::memory::{Allowance, Budget, MemoryFigures, Pressure};
@@ -216,6 +216,9 @@ impl Replica {
         };
         let mut figures = self.figures(durability);
         figures.allowance = figures.allowance.filter(|_| is_spare.is_some());
+        if is_spare.is_some() && haste == Haste::Writes && frame.bytes().len() > SMALL_FRAME_BYTES {
+            figures = figures.owing(self.frames.owed_bytes(Some((frame.keyspace, frame.id()))));
+        }
         let is_spare = is_spare.unwrap_or(false);
         let (adds_bytes, adds_memory) =
             if figures.is_pressed() { self.growth(frame, durability) } else { (false, false) };

@@ -18,7 +18,7 @@ use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::peer::Refusal;
 
 /// A Paxos proposal of up to this many bytes may use the last free space. It may be the delete that frees more.
-const SMALL_FRAME_BYTES: usize = 64 << 10;
+pub const SMALL_FRAME_BYTES: usize = 64 << 10;
 /// How often a new leader's recovery logs a frame: to adopt it, and to apply it. A plain `Accept` is logged as often
 /// at most: when it is proposed, and when a new leader writes it again.
 pub const RECOVERY_COPIES: u64 = 2;
@@ -177,6 +177,17 @@ impl Figures {
                     None => go_or_wait(!(can_wait && self.allowance.is_some_and(|it| it.is_overdrawn))),
                 }
             }
+        }
+    }
+
+    /// The figures while held frames may still add `bytes` to the log. That space is free again once they are released.
+    #[inline]
+    pub fn owing(self, bytes: u64) -> Self {
+        let owed = self.free_bytes.map_or(0, |free| free.min(bytes));
+        Self {
+            free_bytes: self.free_bytes.map(|free| free - owed),
+            freeing_bytes: self.freeing_bytes + owed,
+            ..self
         }
     }
 

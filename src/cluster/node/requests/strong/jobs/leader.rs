@@ -106,7 +106,8 @@ impl Leader {
     #[inline]
     pub fn check_disk(&self, bytes: usize, env: &Env) -> Result<(), Later> {
         let drafted_bytes = self.flights.drafts.iter().map(|&id| self.flights[id].bytes).sum();
-        match env.replica.figures(Durability::Sync).decide(Write::Proposal { bytes, drafted_bytes }) {
+        let figures = env.replica.figures(Durability::Sync).owing(env.replica.frames.owed_bytes(None));
+        match figures.decide(Write::Proposal { bytes, drafted_bytes }) {
             Verdict::Go => Ok(()),
             _ if env.is_planted(Mutant::ProposeBeyondDisk) => Ok(()),
             Verdict::Wait | Verdict::Evict => Err(Later::Space),
