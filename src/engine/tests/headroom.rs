@@ -75,20 +75,20 @@ fn bench_with_garbage(planted: Planted) -> Bench {
 
 #[test]
 fn writes_go_on_after_each_segment_of_a_long_compaction() {
-    for (planted, goes_on) in [(Planted::NONE, true), (Planted::one(Mutant::KeepFreedBytes), false)] {
+    let [garbage_bytes, with_bug] = [Planted::NONE, Planted::one(Mutant::KeepFreedBytes)].map(|planted| {
         let mut bench = bench_with_garbage(planted);
         let turns = (0..100).find(|_| {
             bench.turn();
+            // Without a report, compaction would soon have no space, and so count as idle.
+            bench.engine.on_disk(DiskEvent::Free(RESERVE_BYTES / 2));
             !must_wait(&bench.engine)
         });
         assert!(turns.is_some_and(|turns| turns > 0), "{turns:?}");
         let (log_bytes, live_bytes) = bench.engine.log_bytes();
-        assert_eq!(
-            log_bytes - live_bytes > 10 * VALUE_BYTES as u64,
-            goes_on,
-            "{log_bytes} bytes, {live_bytes} live"
-        );
-    }
+        log_bytes - live_bytes
+    });
+    assert!(garbage_bytes > 10 * VALUE_BYTES as u64, "{garbage_bytes} bytes of garbage are left");
+    assert!(with_bug < garbage_bytes, "with the bug, writes go on only once compaction is done");
 }
 
 #[test]

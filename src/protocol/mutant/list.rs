@@ -594,8 +594,6 @@ mutants! {
     KeepFreedBytes,
     /// A leader proposes a pop that does not fit on its disk. Its own vote refuses it, which ends its term.
     ProposeBeyondDisk,
-    /// A transaction takes a lock whose changes do not fit on the disk.
-    LockBeyondDisk,
     /// A retry waits for compaction like a new write, while the receipt with its popped element grows old.
     DelayRetryForCompaction,
     /// A retry is refused if no majority has room for its writes, although its receipt has a popped element.

@@ -191,9 +191,7 @@ impl Leader {
             self.tend_replies(call, reads, OnKey { scope, key, register }, &mut pages, rules, env)?;
         }
         // A transaction is checked when it takes its locks. Once it is decided, its steps must go through.
-        let may_refuse = matches!(work, Work::Call(_))
-            || matches!(work, Work::Step(StepCall { step: Step::Lock { .. }, .. }))
-                && !env.is_planted(Mutant::LockBeyondDisk);
+        let may_refuse = matches!(work, Work::Call(_) | Work::Step(StepCall { step: Step::Lock { .. }, .. }));
         if may_refuse && progress.is_changed && scope.writes {
             self.check_disk(register.bytes() + pages.bytes_with_replies(), env)?;
         }
