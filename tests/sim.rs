@@ -61,6 +61,8 @@ sweeps! {
     each_acknowledged_job_is_delivered_or_still_queued: Queues, 0..6;
     a_node_that_comes_back_from_an_orderly_stop_is_no_failure: Queues, 1170..1171;
     a_command_that_arrives_between_two_outages_may_run: Redis, 20815..20816;
+    a_full_cluster_serves_and_can_be_emptied: Full, 0..4;
+    a_full_cluster_delivers_its_queues_and_can_be_emptied: FullRedis, 0..4;
     no_cache_of_a_redis_client_stays_stale: Caches, 0..6;
     a_subscriber_gets_all_messages_in_order_or_is_closed: Channels, 0..4;
     requests_succeed_through_every_trouble_or_soon_after: Troubles, 0..4 * TROUBLE_COUNT;
