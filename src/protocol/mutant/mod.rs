@@ -21,10 +21,14 @@ macro_rules! mutants {
     };
 }
 
-// The macro above must come first.
-mod list;
+// Each file adds its bugs to the list, and hands it to the macro that is declared before it.
+#[macro_use]
+mod features;
+#[macro_use]
+mod strong;
+mod cluster;
 
-pub use list::Mutant;
+pub use cluster::Mutant;
 
 /// Which mistake, if any, a machine has been given.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
