@@ -87,6 +87,11 @@ impl Engine {
         durability != Durability::Memory && self.log.is_behind()
     }
 
+    /// Changes the most bytes of values in memory-only keyspaces. Values beyond a lower limit stay.
+    pub fn limit_memory_values(&mut self, bytes: usize) {
+        self.settings.cache_bytes = bytes;
+    }
+
     /// How close the values of memory-only keyspaces are to their limit. Replicas of values are refused at a later
     /// stage than new values.
     #[must_use]

@@ -27,6 +27,8 @@ pub(crate) const TINY_MAPPED_BYTES_MIN: usize = 32 << 10;
 pub(crate) const MEMORY_LOOK_BYTES_PER_MS: u64 = 16 << 20;
 /// The shortest and the longest pause between two readings, in milliseconds. A reading takes some 20 microseconds.
 pub(crate) const MEMORY_LOOK_MS: (u64, u64) = (4, 100);
+/// How often a node reads the limit on its memory, in milliseconds. That takes a few small files of the kernel.
+pub(crate) const MEMORY_LIMIT_LOOK_MS: u64 = 1000;
 /// Below this memory budget, passwords are hashed one at a time, in 19 MiB that are set aside at the start.
 pub(crate) const HASH_SHARING_BUDGET_BYTES: u64 = 512 << 20;
 

@@ -19,11 +19,30 @@ pub(crate) fn check_budget(text: &str) -> Result<String, String> {
     budget_within(text, None).map(|_| text.trim().to_owned())
 }
 
-/// A node's budget, by a checked value of `--memory-bytes`.
-pub(crate) fn budget(setting: Option<&str>) -> Budget {
-    let limit = Platform::current().memory_limit_bytes();
-    let given = setting.and_then(|text| budget_within(text, limit).ok());
-    Budget { bytes: given.or(limit).unwrap_or(MEMORY_BYTES_DEFAULT) }
+/// The settings from which a node's budget and the size of its cache follow. The default has neither.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct MemorySettings {
+    /// A checked value of `--memory-bytes`.
+    pub(crate) budget: Option<String>,
+    pub(crate) cache_bytes: Option<usize>,
+}
+
+impl MemorySettings {
+    /// The budget within the present limit of this process.
+    pub(crate) fn budget_now(&self) -> Budget {
+        self.budget(Platform::current().memory_limit().bytes())
+    }
+
+    /// The budget of a process with this limit.
+    pub(crate) fn budget(&self, limit: Option<u64>) -> Budget {
+        let given = self.budget.as_ref().and_then(|text| budget_within(text, limit).ok());
+        Budget { bytes: given.or(limit).unwrap_or(MEMORY_BYTES_DEFAULT) }
+    }
+
+    /// By default the cache gets a quarter of the budget, which leaves the rest for the index and the page cache.
+    pub(crate) fn cache_bytes(&self, budget: Budget) -> usize {
+        self.cache_bytes.unwrap_or_else(|| usize::try_from(budget.bytes / 4).unwrap_or(usize::MAX))
+    }
 }
 
 /// Under a small budget, replaces this process by one whose allocator returns large blocks to the system at once. By

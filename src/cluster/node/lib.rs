@@ -213,6 +213,13 @@ impl Node {
         self.env.replica.set_budget(budget);
     }
 
+    /// Changes the most bytes of cached values, and of the values of `memory` keyspaces. The cache follows at the next
+    /// [reading](Self::note_memory).
+    pub fn set_cache_bytes(&mut self, bytes: usize) {
+        self.env.base.options.cache_bytes = bytes;
+        self.env.replica.engine.limit_memory_values(bytes);
+    }
+
     /// Whether requests wait for the next [reading](Self::note_memory).
     #[must_use]
     pub fn awaits_reading(&self) -> bool {

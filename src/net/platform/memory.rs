@@ -4,22 +4,75 @@
 //! `cgroup-v1/memory.rst` describe the files, and cgroups(7) the lines of `/proc/self/cgroup`.
 
 use super::Platform;
-use std::path::Path;
+use std::cell::Cell;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
 
 /// Reads a file, or returns an empty text.
 type Read<'a> = &'a dyn Fn(&Path) -> String;
 
+/// The limit on this process's memory, which may change while it runs.
+#[derive(Clone, Debug, Default)]
+pub struct MemoryLimit {
+    /// The directory that stands for `/proc`; `None` if the platform shows no limit.
+    proc: Option<PathBuf>,
+    /// The lines of `mountinfo` for control groups. They are read once, because a host may have thousands of mounts.
+    mounts: String,
+}
+
 impl Platform {
-    /// The machine's memory or the limit of a control group, whichever is lowest; `None` if neither is known.
+    /// Finds where the limits on this process's memory are shown.
     #[must_use]
-    pub fn memory_limit_bytes(self) -> Option<u64> {
-        lowest_limit(&|path| self.kernel_text(path))
+    pub fn memory_limit(self) -> MemoryLimit {
+        match self {
+            #[cfg(target_os = "linux")]
+            Self::Linux => MemoryLimit::below(Path::new("/proc")),
+            Self::Portable => MemoryLimit::default(),
+        }
     }
 }
 
-fn lowest_limit(read: Read<'_>) -> Option<u64> {
-    let [meminfo, groups, mounts] =
-        ["/proc/meminfo", "/proc/self/cgroup", "/proc/self/mountinfo"].map(|path| read(Path::new(path)));
+impl MemoryLimit {
+    /// The limit that a directory like `/proc` describes.
+    #[must_use]
+    pub fn below(proc: &Path) -> Self {
+        let all = fs::read(proc.join("self/mountinfo")).unwrap_or_default();
+        let all = String::from_utf8_lossy(&all);
+        let mounts = all.split_inclusive('\n').filter(|line| line.contains(" - cgroup")).collect();
+        Self { proc: Some(proc.to_owned()), mounts }
+    }
+
+    /// The machine's memory or the limit of a control group, whichever is lowest now; `None` if neither is known.
+    #[must_use]
+    pub fn bytes(&self) -> Option<u64> {
+        self.read(&|path| fs::read_to_string(path)).0
+    }
+
+    /// Like [`bytes`](Self::bytes), but also `None` if a limit may have been missed, because the process has run out of
+    /// file descriptors or the like.
+    #[must_use]
+    pub fn bytes_if_sure(&self) -> Option<u64> {
+        let (bytes, is_sure) = self.read(&|path| fs::read_to_string(path));
+        bytes.filter(|_| is_sure)
+    }
+
+    fn read(&self, read: &dyn Fn(&Path) -> io::Result<String>) -> (Option<u64>, bool) {
+        let is_sure = Cell::new(true);
+        let text = |path: &Path| {
+            let is_lasting = |error: &io::Error| {
+                [ErrorKind::NotFound, ErrorKind::PermissionDenied].contains(&error.kind())
+            };
+            read(path)
+                .inspect_err(|error| is_sure.set(is_sure.get() && is_lasting(error)))
+                .unwrap_or_default()
+        };
+        (self.proc.as_ref().and_then(|proc| lowest_limit(proc, &self.mounts, &text)), is_sure.get())
+    }
+}
+
+fn lowest_limit(proc: &Path, mounts: &str, read: Read<'_>) -> Option<u64> {
+    let [meminfo, groups] = ["meminfo", "self/cgroup"].map(|file| read(&proc.join(file)));
     let limits = mounts.lines().filter_map(|mount| limit_below(mount, &groups, read));
     limits.chain(total(&meminfo)).min()
 }
@@ -75,9 +128,8 @@ mod tests {
 
     fn limit(mounts: &str, groups: &str, files: &[(&str, &str)]) -> u64 {
         let meminfo = "MemTotal:       16314412 kB\nMemFree: 1 kB\n";
-        let own =
-            [("/proc/meminfo", meminfo), ("/proc/self/mountinfo", mounts), ("/proc/self/cgroup", groups)];
-        lowest_limit(&|path| {
+        let own = [("/proc/meminfo", meminfo), ("/proc/self/cgroup", groups)];
+        lowest_limit(Path::new("/proc"), mounts, &|path| {
             let found = own.iter().chain(files).find(|file| Path::new(file.0) == path);
             found.map_or("", |file| file.1).to_owned()
         })
@@ -116,6 +168,19 @@ mod tests {
     fn what_cannot_be_read_sets_no_limit() {
         assert_eq!((total("MemTotal: many kB"), total("MemTotal: 1")), (None, None));
         assert_eq!(limit("1 2 - cgroup2\n - \n", "nonsense", &[]), MACHINE);
-        assert_eq!(lowest_limit(&|_| String::new()), None);
+        assert_eq!(lowest_limit(Path::new("/proc"), "", &|_| String::new()), None);
+    }
+
+    #[test]
+    fn a_limit_that_may_have_been_missed_is_not_taken_for_a_lifted_one() {
+        let limit = MemoryLimit { proc: Some("/proc".into()), mounts: V2.to_owned() };
+        for (error, is_sure) in [(ErrorKind::NotFound, true), (ErrorKind::OutOfMemory, false)] {
+            let read = |path: &Path| match path.to_str() {
+                Some("/proc/meminfo") => Ok("MemTotal: 1 kB".to_owned()),
+                Some("/proc/self/cgroup") => Ok("0::/".to_owned()),
+                _ => Err(error.into()),
+            };
+            assert_eq!(limit.read(&read), (Some(1024), is_sure));
+        }
     }
 }

@@ -26,6 +26,7 @@ mod process;
 mod tests;
 mod unacknowledged;
 
+pub use memory::MemoryLimit;
 pub(crate) use unacknowledged::SendQueues;
 
 use rustix::time::ClockId;

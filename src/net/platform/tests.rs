@@ -44,7 +44,7 @@ fn no_fallback_claims_work_on_a_file_that_it_has_not_done() {
 #[test]
 fn the_fallbacks_know_nothing_that_only_linux_shows() {
     let platform = Platform::Portable;
-    assert_eq!((platform.boot_id(), platform.memory_limit_bytes()), (None, None));
+    assert_eq!((platform.boot_id(), platform.memory_limit().bytes()), (None, None));
     assert_eq!((platform.resident_bytes(), platform.anonymous_bytes()), (0, 0));
     assert_eq!(platform.mount_id(&file_with("")), 0);
     assert!(!platform.ignores(SIGPIPE));
@@ -95,7 +95,7 @@ fn the_names_of_host_and_kernel_are_those_of_uname() {
 fn linux_shows_and_does_what_the_fallbacks_do_not() {
     let platform = Platform::Linux;
     assert!(platform.boot_id().is_some_and(|id| Some(id) == platform.boot_id()));
-    assert!(platform.memory_limit_bytes().unwrap() > 1 << 20);
+    assert!(platform.memory_limit().bytes().unwrap() > 1 << 20);
     assert!(platform.resident_bytes() > 0 && platform.anonymous_bytes() > 0);
     assert!(platform.ignores(SIGPIPE));
     assert!(!platform.runs_as(rustix::process::getpid(), "another-program"));

@@ -19,7 +19,7 @@ mod settings;
 use super::event::{Dialed, Event};
 use super::files::{Files, ListFile};
 use super::logging::announce;
-use super::memory;
+use super::memory::{self, MemorySettings};
 use super::notify;
 use super::ports::web::Web;
 use super::read_thread::Readers;
@@ -69,7 +69,7 @@ pub const NAME: &str = shared::Server::Node.name();
 /// Runs a storage node until it is stopped, or inspects a data directory. `args` excludes the program's name.
 #[must_use]
 pub fn main(args: &[String]) -> ExitCode {
-    memory::tune_allocator(memory::budget(None));
+    memory::tune_allocator(MemorySettings::default().budget_now());
     crate::process::end_at_signals();
     let (mut settings, values) = match shared::read::<Settings>(args) {
         Ok(read) => read,
@@ -142,6 +142,7 @@ fn run_once(
         |what, addr: Option<_>| addr.map(|addr| format!("\n{NAME}: {what} at {addr}")).unwrap_or_default();
     let (sentinel_line, redis_line) = (line("Sentinel", sentinel), line("Redis protocol", redis_bound));
     announce(&format_args!("{NAME}: listening on {bound}{sentinel_line}{redis_line}"));
+    let meter = Meter::new(settings.memory.clone());
     let mut process = Process {
         settings,
         managers,
@@ -151,7 +152,7 @@ fn run_once(
         is_announced: false,
         links: Links::new(seeds, server.now.mono),
         relays: Relays::default(),
-        meter: Meter::default(),
+        meter,
         inputs: VecDeque::new(),
         outputs: Vec::new(),
         taken: None,

@@ -7,7 +7,7 @@ use super::redis;
 use crate::certs;
 use crate::files::Files;
 use crate::limits::{GARBAGE_SEGMENTS, LEFTOVERS_EVERY_MS};
-use crate::memory;
+use crate::memory::MemorySettings;
 use crate::ports::web;
 use crate::settings::{self, Addr, Configured, Server, Setting, Values, table};
 use gtstore_access::certs::Invitation;
@@ -33,6 +33,7 @@ pub(super) struct Settings {
     data_dir: Option<PathBuf>,
     /// The node's options. [`node_options`](Self::node_options) completes them at each start.
     pub(super) node: node::Options,
+    pub(super) memory: MemorySettings,
     pub(super) disk: DiskOptions,
     pub(super) tls: crate::settings::TlsSettings,
     invitation: Option<Invitation>,
@@ -53,6 +54,10 @@ impl Configured for Settings {
                  say with --host NAME or --advertise HOST:PORT where the others reach it"
             ));
         }
+        let memory = MemorySettings {
+            budget: values.text(&table::MEMORY_BYTES),
+            cache_bytes: values.number(&table::CACHE_BYTES),
+        };
         let mut settings = Self {
             inspection: inspection(values)?,
             managers: values.list(&table::MANAGER),
@@ -60,7 +65,8 @@ impl Configured for Settings {
             advertise,
             advertise_clients: values.addr(&table::ADVERTISE_CLIENTS),
             data_dir: values.path(&table::DATA_DIR),
-            node: given_options(values),
+            node: given_options(values, &memory),
+            memory,
             disk: DiskOptions::of(values)?,
             tls: crate::settings::TlsSettings::of(values, tls::Dates::Handshake, Vec::new())?,
             invitation: None,
@@ -211,10 +217,8 @@ impl Settings {
     }
 }
 
-fn given_options(values: &Values) -> node::Options {
-    let budget = memory::budget(values.text(&table::MEMORY_BYTES).as_deref());
-    // By default the cache gets a quarter of the memory, which leaves the rest for the index and the page cache.
-    let quarter = || usize::try_from(budget.bytes / 4).unwrap_or(usize::MAX);
+fn given_options(values: &Values, memory: &MemorySettings) -> node::Options {
+    let budget = memory.budget_now();
     node::Options {
         machine: values.text(&table::MACHINE).unwrap_or_default(),
         zone: values.text(&table::ZONE).unwrap_or_default(),
@@ -223,7 +227,7 @@ fn given_options(values: &Values) -> node::Options {
         leave_on_stop: values.flag(&table::LEAVE_ON_STOP),
         transfer_bytes_per_second: values.number(&table::TRANSFER_BYTES_PER_SECOND).unwrap_or_default(),
         budget,
-        cache_bytes: values.number(&table::CACHE_BYTES).unwrap_or_else(quarter),
+        cache_bytes: memory.cache_bytes(budget),
         scrub_bytes_per_second: values.number(&table::SCRUB_BYTES_PER_SECOND).unwrap_or_default(),
         classes: Classes::parse(values.text(&table::REDIS_NOTIFY).unwrap_or_default().as_bytes())
             .unwrap_or_default(),
