@@ -255,6 +255,9 @@ pub(crate) const REDIS_LATE_DELETE_MS: u64 = gtstore_protocol::limits::REQUEST_T
 /// Bytes of values that Redis commands hold while they wait for further keys or for their commit. Above it, the next
 /// such command fails as overload.
 pub(crate) const REDIS_GATHERED_BYTES_MAX: usize = 256 << 20;
+/// The memory that a Redis command takes at its client's node for each key to which it sends a request of its own: the
+/// key's piece of the command, the request, and the answer.
+pub(crate) const REDIS_TASK_KEY_BYTES: usize = 1400;
 /// Requests for single keys that one Redis command has in flight, as FLUSHDB does.
 pub(crate) const REDIS_FAN_OUT_MAX: usize = 1000;
 /// Pages that one SCAN fetches before it answers with fewer keys than were asked for.

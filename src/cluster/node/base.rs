@@ -11,7 +11,8 @@ use super::requests::Bundles;
 use super::seals::Seals;
 use super::view::{Renames, View};
 use crate::limits::{
-    PENDING_BYTES_MAX, POOL_BYTES_MAX, REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR, UNOWED_ROWS_MAX,
+    MEMORY_PROGRAM_BYTES, PENDING_BYTES_MAX, POOL_BYTES_MAX, REPAIR_STEP_MS_MAX, REQUESTS_BEFORE_REPAIR,
+    STEP_MEMORY_BYTES_MIN, UNOWED_ROWS_MAX,
 };
 use gtstore_protocol::limits::{PENDING_ROWS_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::memory::Budget;
@@ -36,6 +37,8 @@ pub struct Base {
     pub reply_room: usize,
     /// The [`pool_bytes_max`] that suits the memory budget and the pressure on it.
     pub pool_bytes_max: usize,
+    /// The [`step_memory_bytes`] as of the last reading of the memory.
+    pub step_memory_bytes: usize,
     /// The values that reads of eventual keys hold while they wait for other owners.
     pub read_pool: Pool,
     pub view: View,
@@ -73,6 +76,12 @@ pub fn pool_bytes_max(budget: Budget) -> usize {
     budget.scale(POOL_BYTES_MAX).max(VALUE_BYTES_MAX)
 }
 
+/// The memory that one Redis command, MULTI or script may take at a node whose process has `taken_bytes`.
+pub fn step_memory_bytes(budget: Budget, taken_bytes: u64) -> usize {
+    let free = budget.bytes.saturating_sub(taken_bytes).saturating_sub(MEMORY_PROGRAM_BYTES);
+    usize::try_from(free.max(STEP_MEMORY_BYTES_MIN)).unwrap_or(usize::MAX)
+}
+
 impl Base {
     pub fn new(options: Options, view: View) -> Self {
         let reuse_ids = options.planted.is(Mutant::ReuseRequestId);
@@ -82,6 +91,7 @@ impl Base {
             pending_bytes_max: options.budget.cap(PENDING_BYTES_MAX),
             reply_room: usize::MAX,
             pool_bytes_max: pool_bytes_max(options.budget),
+            step_memory_bytes: step_memory_bytes(options.budget, 0),
             read_pool: Pool::default(),
             classes: options.classes,
             events: Vec::new(),

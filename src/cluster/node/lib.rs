@@ -202,7 +202,17 @@ impl Node {
         let room = allowance.buffers.bytes / REPLIES_BUDGET_PART;
         self.env.base.pool_bytes_max = base::pool_bytes_max(allowance.buffers);
         self.env.base.reply_room = usize::try_from(room).unwrap_or(usize::MAX);
+        // Memory that the allocator has kept counts as taken, because a step's large buffers may not fit into it.
+        let memory = self.env.replica.memory_figures();
+        let taken_bytes = resident_bytes.max(memory.used_bytes + memory.cache_bytes);
+        self.env.base.step_memory_bytes = base::step_memory_bytes(self.budget(), taken_bytes);
         allowance
+    }
+
+    /// The memory that one Redis command, MULTI or script may take, as of the last [reading](Self::note_memory).
+    #[must_use]
+    pub fn step_memory_bytes(&self) -> usize {
+        self.env.base.step_memory_bytes
     }
 
     /// Changes the memory that the node may use. The pressure, the cache and the caps on buffers follow at the next

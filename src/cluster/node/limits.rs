@@ -40,6 +40,11 @@ pub(crate) const PENDING_BYTES_MAX: usize = 256 << 20;
 /// is for buffers: each cap on buffers has a minimum, so on a small node the caps add up to more than the stages leave
 /// free.
 pub(crate) const MEMORY_RESERVE_BYTES: u64 = 24 << 20;
+/// The part of [`MEMORY_RESERVE_BYTES`] that is for the program's code and the kernel's buffers.
+pub(crate) const MEMORY_PROGRAM_BYTES: u64 = 8 << 20;
+/// The memory that one Redis command, MULTI or script may take even on a full node, so that reads and pops go on. It is
+/// the rest of [`MEMORY_RESERVE_BYTES`].
+pub(crate) const STEP_MEMORY_BYTES_MIN: u64 = MEMORY_RESERVE_BYTES - MEMORY_PROGRAM_BYTES;
 /// The stages of memory pressure, in ascending order, with thresholds in percent of the budget. Puts are refused from
 /// `Short` on. The remaining quarter is for deletes, copies from peers, bursts between two measurements, and the page
 /// cache.

@@ -16,6 +16,7 @@
 //! | `expiring` | the value of a hash whose fields expire |
 //! | [`waste`] | the dead data inside a collection, and its removal in the background |
 //! | [`step`] | how much one atomic step may read and write |
+//! | `footprint` | how much memory it takes |
 //! | [`single_key`] | a single-key action: the commands for one key, as its leader runs them |
 //! | [`runs`] | a batch: the commands of many connections for one group, as its leader runs them |
 
@@ -23,6 +24,7 @@ pub mod call;
 pub mod commands;
 pub mod events;
 pub(crate) mod expiring;
+mod footprint;
 mod kind;
 pub mod limits;
 pub mod loans;
@@ -40,6 +42,7 @@ pub mod step;
 pub mod table;
 pub mod waste;
 
+pub use footprint::TOO_MUCH_MEMORY;
 pub use needs::{DATABASE_NAMES, SWITCH_MASTER, is_for_sentinel, need_to_hear};
 
 /// The version of Redis that is reported to clients. They choose their commands by it, and redis-py caches

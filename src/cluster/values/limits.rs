@@ -143,3 +143,11 @@ pub(crate) const REDIS_LARGE_SET_BYTES: usize = 16 << 10;
 /// How far the cluster's time may step back, in milliseconds, without WATCH missing a key that was created and deleted
 /// again.
 pub(crate) const REDIS_WATCH_SLACK_MS: u64 = 2000;
+/// The encoded replies of a step count toward its memory once they have this many bytes. Decoded, fewer take at most
+/// about a MiB.
+pub const UNCOUNTED_REPLY_BYTES: usize = 64 << 10;
+/// The entries that a command reads at once if it needs none of them for long, as DUMP and LPOS do.
+pub(crate) const ENTRIES_AT_ONCE: usize = 16_384;
+/// XREAD and XREADGROUP end their reply at the step's free memory divided by this number, if that is less than
+/// [`STREAM_READ_BYTES`]. One stored byte may be an empty word, which takes that much memory in a reply.
+pub(crate) const STREAM_READ_MEMORY_PART: usize = 48;

@@ -138,6 +138,16 @@ impl Reply {
         };
         size_of::<Self>() + content
     }
+
+    /// Calls `each` for this reply and for every item within it, with the length of its bulk string or else 0.
+    pub(crate) fn visit(&self, each: &mut impl FnMut(usize)) {
+        each(if let Self::Bulk(bytes) = self { bytes.len() } else { 0 });
+        if let Self::Array(items) | Self::Set(items) | Self::Publishing(items) = self {
+            items.iter().for_each(|item| item.visit(each));
+        } else if let Self::Map(pairs) | Self::Pairs(pairs) | Self::Keyed(pairs) = self {
+            pairs.iter().flat_map(|(name, item)| [name, item]).for_each(|item| item.visit(each));
+        }
+    }
 }
 
 impl Fate {

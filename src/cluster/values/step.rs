@@ -1,7 +1,8 @@
 //! The limits of one atomic step: a command, a MULTI or a script (`docs/design/redis.md`, "Long steps").
 //!
 //! Every step first runs as a *short* one, which holds the event loop for a quarter of a second at most. If it needs
-//! more, its leader runs it again as a *long* one, whose limits all follow from one number of bytes.
+//! more, its leader runs it again as a *long* one, whose limits all follow from one number of bytes. Either kind
+//! may take only the memory that its node has free.
 
 use crate::limits::{
     LONG_STEP_BYTES_PER_KEY, LONG_STEPS_PER_BYTE, PAGES_READ_BYTES_MAX, PAGES_WRITTEN_BYTES_MAX,
@@ -20,12 +21,18 @@ pub struct StepLimits {
     page_bytes_max: usize,
     /// Whether all servers know strings that are stored in pages.
     has_paged_strings: bool,
+    /// The most memory that the step takes, in bytes.
+    memory_bytes: usize,
 }
 
 impl StepLimits {
     /// The limits of a short step at the newest level.
-    pub const SHORT: Self =
-        Self { long_bytes: 0, page_bytes_max: LARGE_COMMAND_BYTES_MAX, has_paged_strings: true };
+    pub const SHORT: Self = Self {
+        long_bytes: 0,
+        page_bytes_max: LARGE_COMMAND_BYTES_MAX,
+        has_paged_strings: true,
+        memory_bytes: usize::MAX,
+    };
 
     /// The limits of a short step in a cluster at this level. Older servers could not read a page of over 1 MiB.
     #[must_use]
@@ -44,6 +51,19 @@ impl StepLimits {
     pub fn long(level: Level, long_bytes: usize) -> Option<Self> {
         (level >= Level::ELEVEN && long_bytes > PAGES_WRITTEN_BYTES_MAX)
             .then_some(Self { long_bytes, ..Self::SHORT })
+    }
+
+    /// These limits for a step that may take this much memory. Without a call, it may take any amount.
+    #[inline]
+    #[must_use]
+    pub fn within(self, memory_bytes: usize) -> Self {
+        Self { memory_bytes, ..self }
+    }
+
+    #[inline]
+    #[must_use]
+    pub fn memory_bytes(self) -> usize {
+        self.memory_bytes
     }
 
     #[must_use]

@@ -13,6 +13,7 @@ use super::pages::PageCache;
 use super::reply::Reply;
 use super::single_key::needs_room;
 use super::table::{self, Class, Flags, Keys, Spec};
+use crate::footprint::WORD;
 use crate::limits::REDIS_CHANGED_BYTES_MAX;
 use bytes::Bytes;
 use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
@@ -188,7 +189,16 @@ impl Call {
         let has_events = writes && !self.spec.flags.has(Flags::SETTLES);
         let noting = view.journal().filter(|_| has_events).map(|journal| (Before::of(self, view), journal));
         view.loan = self.loan;
-        let (Ok(reply) | Err(reply)) = view.work().reserve(0).and_then(|()| handler(view, &self.args));
+        let is_metered = !self.spec.flags.has(Flags::SETTLES) && !view.is_returning;
+        let mut run = || {
+            view.work().reserve(0)?;
+            view.hold(self.args.len(), WORD)?;
+            handler(view, &self.args)
+        };
+        let (Ok(reply) | Err(reply)) = match page_cache.filter(|_| is_metered) {
+            Some(page_cache) => page_cache.metered(run),
+            None => run(),
+        };
         noting.into_iter().for_each(|(keys, journal)| keys.note(&reply, view, journal));
         let (weight, after) = (reply.weight(), of_pages());
         view.work().charge(after.0.saturating_sub(page_steps) + weight);

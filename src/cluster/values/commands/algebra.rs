@@ -5,6 +5,7 @@ use super::sorted;
 use super::view::View;
 use super::words::{Outcome, is, name, one_of};
 use super::work::SORTED_ENTRY;
+use crate::footprint::{BUFFER, ENTRY, ITEM, MAPPED};
 use crate::kind::Kind;
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -113,7 +114,7 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// The members of the result with their scores.
+    /// The members of the result with their scores. This also holds the memory of one item of a reply for each.
     fn run(&self, view: &mut View<'_>) -> Result<BTreeMap<Bytes, f64>, Reply> {
         let mut result = BTreeMap::new();
         let Some((first, others)) = self.sources.split_first() else { return Ok(result) };
@@ -123,12 +124,22 @@ impl<'a> Query<'a> {
             |source: &Source<'_>| self.operation != Operation::Union && source.length / 8 > first.length;
         let entries = self.sources.iter().map(|it| if looks_up(it) { first.length } else { it.length });
         view.work().reserve(entries.fold(0, usize::saturating_add).saturating_mul(SORTED_ENTRY))?;
-        result.extend(
-            self.read(view, first, None)?.into_iter().map(|(member, score)| (member, zero_if_nan(score))),
-        );
+        let held = view.held();
+        let members = self.read(view, first, None)?.into_iter();
+        view.release_to(held + members.len() * ITEM);
+        view.hold(members.len(), MAPPED)?;
+        result.extend(members.map(|(member, score)| (member, zero_if_nan(score))));
         for source in others {
+            view.release_to(held + result.len() * MAPPED);
             let members = looks_up(source).then(|| result.keys().cloned().collect());
             let source = self.read(view, source, members)?.into_iter();
+            view.release_to(held + result.len() * MAPPED + source.len() * ITEM);
+            let added = match self.operation {
+                Operation::Union => source.len(),
+                Operation::Intersection => source.len().min(result.len()),
+                Operation::Difference => 0,
+            };
+            view.hold(added, MAPPED)?;
             match self.operation {
                 Operation::Union => source.for_each(|(member, score)| {
                     let score = zero_if_nan(score);
@@ -147,6 +158,9 @@ impl<'a> Query<'a> {
                 Operation::Difference => source.for_each(|(member, _)| _ = result.remove(&member)),
             }
         }
+        // The map is freed only as its members move into the reply or the new collection.
+        view.release_to(held + result.len() * MAPPED);
+        view.hold(result.len(), ITEM)?;
         Ok(result)
     }
 
@@ -203,13 +217,15 @@ fn of_sorted_sets(view: &mut View<'_>, args: &[Bytes], operation: Operation, use
     if used == Use::Count {
         return Ok(Reply::count(result.len().min(query.limit)));
     }
+    view.hold(result.len(), ENTRY + BUFFER)?;
+    view.hold(1, result.keys().map(Bytes::len).sum())?;
     let mut entries: Vec<_> =
         result.into_iter().map(|(member, score)| sorted::entry(score, &member)).collect();
     if used == Use::Store {
         return view.store(&args[1], Kind::SortedSet, entries);
     }
     entries.sort_unstable();
-    Ok(sorted::listing(entries, query.has_scores))
+    sorted::listing(view, entries, query.has_scores)
 }
 
 pub(crate) fn sintercard(view: &mut View<'_>, args: &[Bytes]) -> Outcome {

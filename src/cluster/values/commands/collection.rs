@@ -10,9 +10,10 @@ use super::view::{DAMAGED, Item, NOT_PORTABLE, View};
 use super::work::{
     ELEMENT_TOO_LARGE, READ_ENTRY, SCANNED_ENTRY, SORTED_ENTRY, TOO_MANY_PAGES, TOO_MUCH_WORK, is_over_budget,
 };
+use crate::footprint::{BUFFER, ENTRY, ITEM, TOO_MUCH_MEMORY};
 use crate::kind::Kind;
-use crate::limits::REBUILT_BYTES;
-use crate::pages::{Fault, Paged, copy_pages};
+use crate::limits::{ENTRIES_AT_ONCE, REBUILT_BYTES};
+use crate::pages::{Fault, PageCache, Paged, copy_pages};
 use crate::reply::Reply;
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -32,6 +33,7 @@ impl From<Fault> for Reply {
             Fault::Damaged => DAMAGED,
             Fault::ReadsTooMuch => TOO_MUCH_WORK,
             Fault::WritesTooMuch => TOO_MANY_PAGES,
+            Fault::HoldsTooMuch => TOO_MUCH_MEMORY,
             Fault::ElementTooLarge => ELEMENT_TOO_LARGE,
         }
     }
@@ -57,10 +59,12 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The entries at a range of positions, which must lie within the collection.
+    /// The entries at a range of positions, which must lie within the collection. This also holds the memory of one
+    /// item of a reply for each, like [`View::pick`] and [`View::find`].
     pub(super) fn range(&mut self, key: &[u8], kind: Kind, range: Range<usize>) -> Result<Vec<Bytes>, Reply> {
         if let Some(mut hash) = self.expiring(key, kind)? {
             self.work().reserve(range.len().saturating_mul(2 * READ_ENTRY))?;
+            self.hold(range.len(), ENTRY + BUFFER + ITEM)?;
             return hash.entries(&[range]);
         }
         self.range_in((key, kind), self.paged(key, kind)?.as_mut(), range)
@@ -76,10 +80,41 @@ impl<'a> View<'a> {
             Some(_) if range.is_empty() => Ok(Vec::new()),
             Some(paged) => {
                 self.work().reserve(range.len().saturating_mul(READ_ENTRY))?;
+                self.hold(range.len(), ITEM)?;
                 Ok(paged.read(&[range])?)
             }
-            None => self.entries(key, kind).map(|entries| range.map(|at| entries.share(at)).collect()),
+            None => {
+                self.hold(range.len(), ENTRY + ITEM)?;
+                self.entries(key, kind).map(|entries| range.map(|at| entries.share(at)).collect())
+            }
         }
+    }
+
+    /// Gives the entries at a range of positions to `take` in parts, each with its first position. Only one part is in
+    /// memory at a time. `take` returns the bytes of memory that it has kept.
+    pub(super) fn read_in_parts(
+        &mut self,
+        (key, kind): (&[u8], Kind),
+        range: Range<usize>,
+        mut take: impl FnMut(&mut Self, usize, Vec<Bytes>) -> Result<usize, Reply>,
+    ) -> Result<(), Reply> {
+        let mut late = Ok(());
+        for start in range.clone().step_by(ENTRIES_AT_ONCE) {
+            let (held, part) = (self.held(), start..range.end.min(start + ENTRIES_AT_ONCE));
+            let kept = self.range(key, kind, part).and_then(|entries| take(self, start, entries));
+            self.release_to(held);
+            match kept {
+                Ok(bytes) => self.hold(1, bytes)?,
+                // Go on, so that one attempt asks for the pages of all parts.
+                Err(error)
+                    if !is_over_budget(&error) && self.page_cache().is_some_and(PageCache::is_late) =>
+                {
+                    late = Err(error);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        late
     }
 
     /// The entry at a position, which must lie within the collection.
@@ -103,6 +138,7 @@ impl<'a> View<'a> {
     /// The entries at these positions, which must lie within the collection and may repeat.
     pub(super) fn pick(&mut self, key: &[u8], kind: Kind, positions: &[usize]) -> Result<Vec<Bytes>, Reply> {
         let (expiring, paged) = (self.expiring(key, kind)?, self.paged(key, kind)?);
+        self.hold(positions.len(), ENTRY + ITEM)?;
         if expiring.is_none() && paged.is_none() {
             return self
                 .entries(key, kind)
@@ -131,8 +167,12 @@ impl<'a> View<'a> {
         for steps in doubling(length.min(compared)) {
             let range = if is_backwards { length - steps.end..length - steps.start } else { steps };
             self.work().charge(range.len() * SCANNED_ENTRY);
-            let (elements, before) = (self.range(key, Kind::List, range.clone())?, found.len());
-            found.extend(range.zip(elements).filter(|(_, element)| element == wanted).map(|(at, _)| at));
+            let before = found.len();
+            self.read_in_parts((key, Kind::List), range, |_, start, elements| {
+                let had = found.len();
+                found.extend((start..).zip(elements).filter(|(_, it)| it == wanted).map(|(at, _)| at));
+                Ok((found.len() - had) * size_of::<usize>())
+            })?;
             if is_backwards {
                 found[before..].reverse();
             }
@@ -141,6 +181,7 @@ impl<'a> View<'a> {
             }
         }
         found.truncate(count);
+        self.hold(found.len(), ITEM)?;
         Ok(found)
     }
 
@@ -152,6 +193,7 @@ impl<'a> View<'a> {
         kind: Kind,
         names: &[impl AsRef<[u8]>],
     ) -> Result<Vec<Option<Bytes>>, Reply> {
+        self.hold(names.len(), ITEM)?;
         if self.is_expiring(key, kind) {
             return Ok(self.fields(key, names)?.into_iter().map(|field| Some(field?.value)).collect());
         }
@@ -228,6 +270,8 @@ impl<'a> View<'a> {
             }
             return Ok(had);
         }
+        let held = self.held();
+        self.hold(changes.len(), ENTRY + BUFFER)?;
         let entries = self.searched(key, kind, changes.len())?;
         let (mut removed, mut added, mut had) = (Vec::new(), Vec::new(), 0);
         for &(name, value) in changes {
@@ -247,6 +291,7 @@ impl<'a> View<'a> {
                 entries.insert_sorted(added);
             })?;
         }
+        self.release_to(held);
         Ok(had)
     }
 
@@ -298,11 +343,12 @@ impl<'a> View<'a> {
                 // If most of the collection is removed, the rest is copied to new pages. The old pages are left to the
                 // background cleanup, as after a DEL.
                 if paged.bytes_of(count) > least.max(paged.bytes_of(kept)) && paged.bytes_of(kept) <= most {
+                    let held = self.held();
                     let entries = paged.read(&gaps(&ranges, paged.len())).map_err(Reply::from);
                     match entries.and_then(|entries| self.put_in_pages(key, kind, &entries)) {
                         // The estimate uses average sizes, so the remaining entries may be too large to copy. Then fall
                         // back to removing entries from the old pages.
-                        Err(error) if is_over_budget(&error) => {}
+                        Err(error) if is_over_budget(&error) => self.release_to(held),
                         rebuilt => return rebuilt,
                     }
                 }
@@ -466,8 +512,15 @@ impl<'a> View<'a> {
         if self.page_cache_for(key).is_some_and(|page_cache| bytes > page_cache.page_bytes()) {
             let mut entries = self.entries(key, kind)?.clone();
             change(&mut entries);
-            let entries: Vec<_> = (0..entries.len()).map(|at| entries.share(at)).collect();
-            return self.put_in_pages(key, kind, &entries);
+            let paged = self.hold(entries.len(), 2 * ENTRY).and_then(|()| {
+                self.put_in_pages(key, kind, &Vec::from_iter((0..entries.len()).map(|at| entries.share(at))))
+            });
+            // A large flat collection waits for more memory before it moves into pages, so that it can be drained.
+            if paged != Err(TOO_MUCH_MEMORY) || bytes > self.flat_bytes_max() {
+                return paged;
+            }
+            self.put(key, Item::collection(kind, entries, self.expiry_ms(key)));
+            return Ok(());
         }
         if growth > 0 {
             self.check_flat(bytes)?;

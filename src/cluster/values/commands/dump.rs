@@ -6,6 +6,7 @@ use super::view::{DAMAGED, View};
 use super::words::{Outcome, is};
 use super::work::{ELEMENT_TOO_LARGE, READ_ENTRY, SORTED_ENTRY, TOO_MANY_PAGES, TOO_MUCH_WORK};
 use crate::expiring::Field;
+use crate::footprint::{BUFFER, ENTRY, TOO_MUCH_MEMORY};
 use crate::kind::Kind;
 use crate::limits::{FIELD_EXPIRY_MS_MAX, RESTORED_BYTES_MAX};
 use crate::rdb::payload::{self, Flaw, Payload};
@@ -16,6 +17,8 @@ use std::io::ErrorKind;
 
 /// The work of copying one byte of a payload and of its checksum, in steps of about a nanosecond.
 const PAYLOAD_BYTE_STEPS: usize = 2;
+/// How many times a payload is in memory while DUMP seals it.
+pub(super) const PAYLOAD_COPIES: usize = 3;
 
 pub(super) const BAD_FORMAT: Reply = Reply::fixed_error("ERR Bad data format");
 
@@ -32,16 +35,14 @@ pub(crate) fn dump(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let mut encoder = Encoder::new(kind);
     match kind {
         Kind::String | Kind::PagedString => encoder.add(&Part::Plain(view.string(key)?.unwrap_or_default())),
-        Kind::List | Kind::Set => {
-            view.all(key, kind)?.into_iter().for_each(|element| encoder.add(&Part::Plain(element)));
+        Kind::List | Kind::Set | Kind::SortedSet | Kind::Hash => {
+            let length = view.len(key, kind)?;
+            view.read_in_parts((key, kind), 0..length, |view, _, entries| {
+                let before = encoder.bytes();
+                dump_entries(view, (key, kind), &entries, &mut encoder)?;
+                Ok((encoder.bytes() - before) * PAYLOAD_COPIES)
+            })?;
         }
-        Kind::SortedSet => {
-            for entry in view.all(key, kind)? {
-                let name = entry.slice_ref(kind.split(&entry).0);
-                encoder.add(&Part::Member { name, score: sorted::score(&entry) });
-            }
-        }
-        Kind::Hash => dump_fields(view, key, &mut encoder)?,
         Kind::Stream => view.dump_stream(key, &mut encoder)?,
     }
     let payload = payload::write(&encoder.finish(Server::Redis).ok_or(DAMAGED)?);
@@ -49,8 +50,31 @@ pub(crate) fn dump(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     Ok(Reply::bulk(payload))
 }
 
-fn dump_fields(view: &mut View<'_>, key: &[u8], encoder: &mut Encoder) -> Result<(), Reply> {
-    let entries = view.all(key, Kind::Hash)?;
+fn dump_entries(
+    view: &mut View<'_>,
+    (key, kind): (&[u8], Kind),
+    entries: &[Bytes],
+    encoder: &mut Encoder,
+) -> Result<(), Reply> {
+    if kind == Kind::Hash {
+        return dump_fields(view, key, entries, encoder);
+    }
+    for entry in entries {
+        let name = entry.slice_ref(kind.split(entry).0);
+        encoder.add(&match kind == Kind::SortedSet {
+            true => Part::Member { name, score: sorted::score(entry) },
+            false => Part::Plain(name),
+        });
+    }
+    Ok(())
+}
+
+fn dump_fields(
+    view: &mut View<'_>,
+    key: &[u8],
+    entries: &[Bytes],
+    encoder: &mut Encoder,
+) -> Result<(), Reply> {
     let pair = |entry: &Bytes| <[_; 2]>::from(Kind::Hash.split(entry)).map(|part| entry.slice_ref(part));
     let timed = match view.is_expiring(key, Kind::Hash) {
         true => view.fields(key, &Vec::from_iter(entries.iter().map(|entry| Kind::Hash.split(entry).0)))?,
@@ -121,11 +145,18 @@ fn decode(view: &View<'_>, bytes: &[u8]) -> Result<(Kind, Vec<Part>), Reply> {
             return Err(Reply::error(format!("ERR the payload is {what}, which GTStore does not support")));
         }
     };
-    let (mut parts, mut weight, mut steps_left) = (Vec::new(), 0, view.work().left());
+    // Decoding allocates at most about one byte for each step of work. That bounds what it unpacks before the first
+    // part.
+    let (work_left, memory_left) = (view.work().left(), view.memory_left());
+    let (mut parts, mut weight, mut steps_left) = (Vec::new(), 0, work_left.min(memory_left));
     let steps_max = steps_left;
     let read = payload.read(&mut steps_left, &mut |part| {
         let words = if let Part::Entry { words, .. } = &part { words.len() } else { 0 };
         weight += size_of::<Part>() + words * size_of::<Bytes>() + part.bytes();
+        // A part has its own buffers, and later an entry in the list of changes.
+        let buffers = if matches!(part, Part::Plain(_)) { 1 } else { 2 };
+        let bytes = size_of::<Part>() + ENTRY + buffers * BUFFER + words * (ENTRY + BUFFER) + part.bytes();
+        view.hold(1, bytes).map_err(|_| ErrorKind::StorageFull)?;
         parts.push(part);
         if weight > RESTORED_BYTES_MAX { Err(ErrorKind::OutOfMemory.into()) } else { Ok(()) }
     });
@@ -133,7 +164,8 @@ fn decode(view: &View<'_>, bytes: &[u8]) -> Result<(Kind, Vec<Part>), Reply> {
     match read.map_err(|error| error.kind()) {
         Ok(()) if parts.contains(&Part::TooLarge) => Err(ELEMENT_TOO_LARGE),
         Ok(()) if !parts.is_empty() => view.work().reserve(parts.len() * READ_ENTRY).map(|()| (kind, parts)),
-        Err(ErrorKind::QuotaExceeded) => Err(TOO_MUCH_WORK),
+        Err(ErrorKind::QuotaExceeded) if work_left <= memory_left => Err(TOO_MUCH_WORK),
+        Err(ErrorKind::QuotaExceeded | ErrorKind::StorageFull) => Err(TOO_MUCH_MEMORY),
         Err(ErrorKind::OutOfMemory) => Err(TOO_MANY_PAGES),
         Ok(()) | Err(_) => Err(BAD_FORMAT),
     }

@@ -6,6 +6,7 @@ use super::view::View;
 use super::words::{Outcome, wrong_arity};
 use super::{picks, scan};
 use crate::expiring::Field;
+use crate::footprint::ITEM;
 use crate::kind::Kind;
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -98,6 +99,8 @@ pub(crate) fn hlen(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 }
 
 pub(crate) fn hgetall(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+    let fields = view.len(&args[1], Kind::Hash)?;
+    view.hold(fields, ITEM)?;
     Ok(Reply::Map(pairs(view, &args[1])?.collect()))
 }
 

@@ -4,6 +4,7 @@ use super::numbers::signed_count;
 use super::view::View;
 use super::words::{Outcome, is};
 use super::work::SORTED_ENTRY;
+use crate::footprint::ITEM;
 use crate::kind::Kind;
 use crate::limits::REDIS_PICKS_MAX;
 use crate::reply::Reply;
@@ -13,6 +14,7 @@ use std::collections::BTreeSet;
 /// Up to `count` distinct positions below `length`, each set of them as likely as any other (Floyd's sampling).
 pub(super) fn distinct(view: &mut View<'_>, length: usize, count: usize) -> Result<Vec<usize>, Reply> {
     view.work().reserve(length.min(count).saturating_mul(SORTED_ENTRY))?;
+    view.hold(length.min(count), 3 * size_of::<usize>())?;
     let mut chosen = BTreeSet::new();
     for last in length.saturating_sub(count)..length {
         if !chosen.insert(view.random_below(last + 1)) {
@@ -49,6 +51,7 @@ pub(super) fn random(
         Some(..0) if length > 0 => (0..size).map(|_| view.random_below(length)).collect(),
         _ => distinct(view, length, size)?,
     };
+    view.hold(positions.len(), if has_option { ITEM } else { 0 })?;
     let mut pairs = view.pick(&args[1], kind, &positions)?.into_iter().map(pair);
     Ok(match count {
         None => pairs.next().map_or(Reply::Nil, |(name, _)| name),

@@ -133,7 +133,7 @@ fn select(
 }
 
 fn list(view: &mut View<'_>, args: &[Bytes], fixed: Option<(By, End)>) -> Outcome {
-    select(view, &args[1..], fixed, true).map(|(entries, has_scores)| listing(entries, has_scores))
+    select(view, &args[1..], fixed, true).and_then(|(entries, has_scores)| listing(view, entries, has_scores))
 }
 
 pub(crate) fn zrange(view: &mut View<'_>, args: &[Bytes]) -> Outcome {

@@ -5,6 +5,7 @@ use super::numbers::{float, integer};
 use super::view::View;
 use super::words::{Outcome, is};
 use super::work::{READ_ENTRY, SORTED_ENTRY};
+use crate::footprint::{ENTRY, ITEM};
 use crate::kind::Kind;
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -158,10 +159,13 @@ fn run(view: &mut View<'_>, args: &[Bytes], mut options: Options<'_>) -> Outcome
         // A set has no order of its own. Redis sorts it alphabetically for STORE and in scripts.
         options = Options { is_unsorted: false, is_alpha: true, by: None, ..options };
     }
+    let held = view.held();
     let elements = select(view, (key, kind), &options)?;
+    view.release_to(held + elements.len() * ENTRY);
     if options.gets.is_empty() {
         options.gets.push(Pattern::Element);
     }
+    view.hold(elements.len().saturating_mul(options.gets.len()), ENTRY + ITEM)?;
     let columns = options.gets.iter().map(|pattern| pattern.look_up(view, &elements));
     let columns = columns.collect::<Result<Vec<_>, _>>()?;
     let cells = (0..elements.len()).flat_map(|row| columns.iter().map(move |column| column[row].clone()));
@@ -193,6 +197,8 @@ fn select(
 /// The positions of the elements, sorted. ALPHA compares bytes, as Redis does in the C locale.
 fn order(view: &mut View<'_>, elements: &[Bytes], options: &Options<'_>) -> Result<Vec<usize>, Reply> {
     const NO_NUMBER: Reply = Reply::fixed_error("ERR One or more scores can't be converted into double");
+    // What was held for the items of a reply serves for the weights and the places. The scores need more.
+    view.hold(elements.len(), size_of::<f64>())?;
     let weights = options.by.unwrap_or(Pattern::Element).look_up(view, elements)?;
     let bytes: usize = weights.iter().flatten().chain(elements).map(Bytes::len).sum();
     let rounds = elements.len().max(1).ilog2() as usize;

@@ -7,6 +7,7 @@ use super::numbers::{NOT_A_FLOAT, float, pop_count};
 use super::view::View;
 use super::words::{Outcome, is, multi_pop, timeout_ms, wrong_arity};
 use super::{picks, scan};
+use crate::footprint::{BUFFER, ITEM, MAPPED};
 use crate::kind::Kind;
 use crate::loans::{Origin, lend};
 use crate::reply::{Reply, double_text};
@@ -40,12 +41,13 @@ pub(super) fn pair(entry: Bytes) -> (Reply, Reply) {
 }
 
 /// The members of entries, with or without their scores.
-pub(super) fn listing(entries: impl IntoIterator<Item = Bytes>, has_scores: bool) -> Reply {
+pub(super) fn listing(view: &View<'_>, entries: Vec<Bytes>, has_scores: bool) -> Outcome {
     let pairs = entries.into_iter().map(pair);
     if has_scores {
-        Reply::Pairs(pairs.collect())
+        view.hold(pairs.len(), ITEM)?;
+        Ok(Reply::Pairs(pairs.collect()))
     } else {
-        Reply::Array(pairs.map(|(member, _)| member).collect())
+        Ok(Reply::Array(pairs.map(|(member, _)| member).collect()))
     }
 }
 
@@ -109,6 +111,7 @@ fn add_all(
     pairs: &[[Bytes; 2]],
     mut choose: impl FnMut(Option<f64>, f64) -> Result<Option<f64>, Reply>,
 ) -> Result<(), Reply> {
+    view.hold(pairs.len(), MAPPED)?;
     let given: Vec<_> =
         pairs.iter().map(|[score, _]| float(score)).collect::<Option<_>>().ok_or(NOT_A_FLOAT)?;
     let members: Vec<_> = pairs.iter().map(|[_, member]| &member[..]).collect();
@@ -205,6 +208,7 @@ pub(crate) fn zrevrank(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 fn take(view: &mut View<'_>, key: &Bytes, end: End, count: usize) -> Result<Vec<(Reply, Reply)>, Reply> {
     let length = view.len(key, Kind::SortedSet)?;
     let ranks = 0..count.min(length);
+    view.hold(ranks.len(), ITEM)?;
     let taken = end.read(view, key, ranks.clone())?;
     let origin = (Origin::Sorted, view.expiry_ms(key));
     view.remove(key, Kind::SortedSet, &[end.flip(length, ranks)])?;
@@ -252,6 +256,9 @@ pub(crate) fn bzpopmax(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 pub(crate) fn zmpop(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     let (keys, end, count) = multi_pop(&args[1..], ENDS)?;
     let Some(key) = keys.iter().find(|key| view.item(key).is_some()) else { return Ok(Reply::NilArray) };
+    // Each member gets an array of its own.
+    let length = view.len(key, Kind::SortedSet)?;
+    view.hold(count.min(length), 2 * ITEM + BUFFER)?;
     let pairs =
         take(view, key, end, count)?.into_iter().map(|(member, score)| Reply::Array(vec![member, score]));
     Ok(Reply::Array(vec![Reply::Bulk(key.clone()), Reply::Array(pairs.collect())]))

@@ -62,6 +62,8 @@ pub struct View<'a> {
     /// The running script has removed something from a key, as a worker does when it takes a job from a queue. Its
     /// further commands are then allowed even if the disk or the keyspace is full, so that a full queue can be drained.
     pub(crate) is_draining: bool,
+    /// The running command puts popped elements back. It has no client to try again, so it is never refused for memory.
+    pub(crate) is_returning: bool,
     /// The id of the running command's loan.
     pub(crate) loan: Option<LoanId>,
     pub(crate) conversion: Conversion,
@@ -208,6 +210,7 @@ impl<'a> View<'a> {
             surroundings: None,
             needs_room: false,
             is_draining: false,
+            is_returning: false,
             loan: None,
             conversion: Conversion::AtOnce,
             now_ms,
@@ -314,6 +317,38 @@ impl<'a> View<'a> {
     /// The bytes of the values that [`View::take_changes`] would return.
     pub(crate) fn changed_bytes(&self) -> usize {
         self.changed_bytes
+    }
+}
+
+/// Methods for the [memory](crate::footprint) of the running command. A view without pages has only flat values, and no
+/// limit.
+impl View<'_> {
+    /// Counts memory that is about to be allocated for `count` things, unless the step has no room for it.
+    #[inline]
+    pub(crate) fn hold(&self, count: usize, bytes_each: usize) -> Result<(), Reply> {
+        Ok(self.page_cache.map_or(Ok(()), |page_cache| page_cache.hold(count.saturating_mul(bytes_each)))?)
+    }
+
+    pub(super) fn held(&self) -> usize {
+        self.page_cache.map_or(0, PageCache::held)
+    }
+
+    /// Notes that the command has freed all that it holds beyond this many bytes.
+    pub(super) fn release_to(&self, bytes: usize) {
+        self.page_cache.into_iter().for_each(|page_cache| page_cache.release_to(bytes));
+    }
+
+    pub(super) fn memory_left(&self) -> usize {
+        self.page_cache.map_or(usize::MAX, PageCache::memory_left)
+    }
+
+    /// Counts a reply for the rest of the step, as [`PageCache::hold_reply`] does.
+    ///
+    /// # Errors
+    /// The step has no room for the reply, and is [over its limit](View::over_limit).
+    pub fn hold_reply(&self, reply: &Reply, is_kept: bool) -> Result<(), Reply> {
+        let held = self.page_cache.map_or(Ok(()), |page_cache| page_cache.hold_reply(reply, is_kept));
+        held.map_err(|error| self.note_over_limit(error))
     }
 }
 

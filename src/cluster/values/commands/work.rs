@@ -3,6 +3,7 @@
 //! Work is counted in steps of about a nanosecond, estimated from entries and bytes, so that every node gets the same
 //! count. Scripts are the exception: a script is charged its measured CPU time, up to a cap, if that exceeds its count.
 
+use crate::footprint::TOO_MUCH_MEMORY;
 use crate::limits::{EARNED_PER_STEP, EARNED_STEPS_MIN, REDIS_STEPS_MAX};
 use crate::reply::Reply;
 use std::cell::Cell;
@@ -36,7 +37,7 @@ pub(crate) const TOO_MUCH_WRITTEN: Reply =
 
 /// Whether a command was refused for a cap that it shares with the commands before it.
 pub(crate) fn is_over_budget(reply: &Reply) -> bool {
-    matches!(reply, Reply::Error(_)) && [TOO_MUCH_WORK, TOO_MANY_PAGES].contains(reply)
+    matches!(reply, Reply::Error(_)) && [TOO_MUCH_WORK, TOO_MANY_PAGES, TOO_MUCH_MEMORY].contains(reply)
 }
 
 /// A count of work, in steps of about a nanosecond.

@@ -133,8 +133,9 @@ fn put_back(view: &mut View<'_>, key: &Bytes, head: Head, encoded: &Bytes) -> Re
     let Ok(push) = Call::parse(words) else { return Ok(Reply::Integer(0)) };
     // The elements take no more room than their loan gives back, so even a full keyspace takes them.
     let was_draining = std::mem::replace(&mut view.is_draining, true);
+    view.is_returning = true;
     let reply = push.run(view);
-    view.is_draining = was_draining;
+    (view.is_draining, view.is_returning) = (was_draining, false);
     if matches!(reply, Reply::Error(_)) {
         return Err(reply);
     }

@@ -13,6 +13,7 @@ use super::head::{NAMES, Paged, hash_of, named, pair};
 use super::node::{Node, Order};
 use super::{Fault, Patience};
 use crate::expiring::{self, Field, FieldChange, TIME_BYTES, time_bytes, time_of};
+use crate::footprint::{CHANGE, ENTRY};
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -133,6 +134,9 @@ impl<'a> PagedFields<'a> {
     }
 
     fn update_timed(&mut self, changes: &[FieldChange]) -> Result<(), Fault> {
+        // A field with an expiry is in two trees, and has an old and a new entry in the tree of times.
+        let held = self.paged.sheaf.page_cache.held();
+        self.paged.sheaf.page_cache.hold(changes.len() * 3 * CHANGE)?;
         let put = |(name, field): &FieldChange| {
             let bytes = field.as_ref().filter(|field| field.expiry_ms.is_some()).map(Field::encode);
             let entry = Bytes::from(named(name, bytes.as_deref().unwrap_or_default()));
@@ -149,7 +153,9 @@ impl<'a> PagedFields<'a> {
             Put { entry: stays.then(|| key.clone()), key }
         };
         let both = new().map(|entry| put(entry, true)).chain(old.iter().map(|entry| put(entry, false)));
-        self.paged.put((BY_TIME, Order::Bytes), &mut both.collect()).map(drop)
+        self.paged.put((BY_TIME, Order::Bytes), &mut both.collect())?;
+        self.paged.sheaf.page_cache.release_to(held);
+        Ok(())
     }
 
     fn names_by_time(&mut self, ranges: &[Range<usize>]) -> Result<Vec<Bytes>, Fault> {
@@ -158,6 +164,11 @@ impl<'a> PagedFields<'a> {
     }
 
     fn entries(&mut self, tree: usize, ranges: &[Range<usize>]) -> Result<Vec<Bytes>, Fault> {
+        // Each entry becomes a name and a field, which take three times as much.
+        self.paged
+            .sheaf
+            .page_cache
+            .hold(ranges.iter().map(Range::len).sum::<usize>().saturating_mul(4 * ENTRY))?;
         let mut entries = Vec::new();
         self.paged.sheaf.read(&self.paged.roots[tree], 0, ranges, &mut entries).map(|()| entries)
     }

@@ -22,6 +22,7 @@ use super::stream::Trees;
 use super::string::{stored_pages, whole_string};
 use super::{Fault, PageCache, Pages, Patience, fields};
 use crate::expiring::{inner, is_expiring};
+use crate::footprint::{CHANGE, ENTRY, LOOKUP, beside_longest};
 use crate::kind::Kind;
 use crate::prefixed::{split_prefixed, write_prefixed};
 use bytes::Bytes;
@@ -174,6 +175,9 @@ impl<'a> Paged<'a> {
     }
 
     pub(super) fn find_in(&mut self, tree: usize, names: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Fault> {
+        let page_cache = self.sheaf.page_cache;
+        let held = page_cache.held();
+        page_cache.hold(names.len() * LOOKUP + beside_longest(names.iter().map(|name| name.len())))?;
         let mut keys: Vec<_> = names.iter().zip(0..).map(|(name, at)| (named(name, &[]), at)).collect();
         keys.sort_unstable();
         let (keys, places): (Vec<_>, Vec<usize>) = keys.into_iter().unzip();
@@ -182,6 +186,7 @@ impl<'a> Paged<'a> {
         for (at, found) in places.into_iter().zip(found) {
             values[at] = found.entry.map(|entry| entry.slice_ref(pair(&entry).1));
         }
+        page_cache.release_to(held + names.len() * ENTRY);
         Ok(values)
     }
 
@@ -224,8 +229,15 @@ impl<'a> Paged<'a> {
     /// Gives distinct names a value, or removes them. Returns how many of the names existed before.
     pub(crate) fn update<'n>(
         &mut self,
-        changes: impl Iterator<Item = (&'n [u8], Option<&'n [u8]>)>,
+        changes: impl ExactSizeIterator<Item = (&'n [u8], Option<&'n [u8]>)> + Clone,
     ) -> Result<usize, Fault> {
+        let (page_cache, trees) = (self.sheaf.page_cache, if self.kind == Kind::SortedSet { 2 } else { 1 });
+        let (held, lengths) = (
+            page_cache.held(),
+            changes.clone().map(|(name, value)| name.len() + value.map_or(0, <[u8]>::len)),
+        );
+        // The bytes of a change are copied into its entry, and from there into the body of its node.
+        page_cache.hold(trees * (changes.len() * CHANGE + 2 * beside_longest(lengths)))?;
         let put = |(name, value): (&[u8], Option<&[u8]>)| {
             let entry = Bytes::from(named(name, value.unwrap_or_default()));
             Put { key: entry.slice_ref(Order::Names.key(&entry)), entry: value.map(|_| entry) }
@@ -244,6 +256,7 @@ impl<'a> Paged<'a> {
             let both = new().map(|entry| put(entry, true)).chain(old.iter().map(|entry| put(entry, false)));
             self.put((SCORES, Order::Bytes), &mut both.collect())?;
         }
+        page_cache.release_to(held);
         Ok(old.len())
     }
 
@@ -259,6 +272,7 @@ impl<'a> Paged<'a> {
             let (kind, entries) = (self.kind, self.read(removed)?);
             return self.update(entries.iter().map(|entry| (kind.split(entry).0, None))).map(drop);
         }
+        self.sheaf.page_cache.hold(2 * beside_longest(added.iter().map(Bytes::len)))?;
         let (length, body) = (self.len(), node::leaf(added));
         let gone = self.bytes_of(removed.iter().map(Range::len).sum());
         self.bytes = self.bytes.saturating_sub(gone) + body.len();
@@ -297,6 +311,7 @@ impl<'a> Paged<'a> {
     }
 
     fn read_raw(&mut self, ranges: &[Range<usize>]) -> Result<Vec<Bytes>, Fault> {
+        self.sheaf.page_cache.hold(ranges.iter().map(Range::len).sum::<usize>().saturating_mul(ENTRY))?;
         let (mut entries, mut start, mut patience) = (Vec::new(), 0, Patience::default());
         for root in &self.roots[self.in_order()] {
             let ranges = overlapping(ranges, start..start + root.count);

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | this one | where pages come from, and the changes that one atomic step makes to them |
 //! | `table` | the pages that the step has used, and the log that undoes its changes |
+//! | `memory` | the memory that the step holds |
 //! | `name` | a page's key |
 //! | `node` | a page's bytes |
 //! | `read`, `edit` | searching and changing one tree |
@@ -23,6 +24,7 @@ mod element;
 mod fields;
 mod head;
 mod links;
+mod memory;
 mod name;
 mod node;
 mod path;
@@ -45,6 +47,7 @@ pub use string::{string_length, whole_string};
 
 use super::events::Journal;
 use super::mirror::Memory;
+use crate::footprint::Footprint;
 use crate::limits::{PAGES_READ_BYTES_MAX, PAGES_WRITTEN_BYTES_MAX};
 use crate::step::StepLimits;
 use bytes::Bytes;
@@ -112,6 +115,8 @@ pub(super) enum Fault {
     Damaged,
     ReadsTooMuch,
     WritesTooMuch,
+    /// The step would take more memory than its limit.
+    HoldsTooMuch,
     /// A page would not fit the messages and files that carry one element.
     ElementTooLarge,
 }
@@ -125,6 +130,8 @@ pub struct PageCache<'a> {
     /// A buffer for the items that a change in place inserts, which is kept to save allocations.
     new_items: RefCell<Vec<u8>>,
     effort: RefCell<Effort>,
+    footprint: Cell<Footprint>,
+    has_lacked_memory: Cell<bool>,
     is_late: Cell<bool>,
     /// The keyspace events of the commands that use this cache; `None` while keyspace notifications are off.
     journal: Option<Journal>,
@@ -155,6 +162,8 @@ impl<'a> PageCache<'a> {
             table: RefCell::default(),
             new_items: RefCell::default(),
             effort: RefCell::default(),
+            footprint: Cell::default(),
+            has_lacked_memory: Cell::new(false),
             is_late: Cell::new(false),
             journal: None,
         }
@@ -181,9 +190,9 @@ impl<'a> PageCache<'a> {
         self.limits
     }
 
-    /// Whether any page has been read or written.
+    /// Whether any page has been read or written, or any reply holds memory.
     pub fn is_used(&self) -> bool {
-        self.steps() > 0
+        self.steps() > 0 || self.footprint.get().replies > 0
     }
 
     /// An upper bound on the bytes that the changed pages take in a Paxos proposal.
@@ -206,6 +215,7 @@ impl<'a> PageCache<'a> {
         self.journal.iter().for_each(|journal| journal.truncate(0));
         self.table.take();
         self.effort.take();
+        self.footprint.take();
     }
 
     /// The changed pages by their keys, in an order that depends only on the commands; none for one that is deleted.
@@ -343,6 +353,7 @@ impl<'a> PageCache<'a> {
             if effort.read_bytes + bytes > effort.beside_largest(self.limits.read_bytes()) {
                 return Err(Fault::ReadsTooMuch);
             }
+            self.check_memory(table, effort)?;
             effort.read_bytes += bytes;
         }
         let fault = page.as_ref().err().copied();
@@ -355,7 +366,11 @@ impl<'a> PageCache<'a> {
         let effort = &mut *self.effort.borrow_mut();
         effort.steps += WRITE_STEPS;
         let bytes_max = self.limits.bytes(effort.beside_largest(PAGES_WRITTEN_BYTES_MAX));
-        if table.written_bytes() > bytes_max { Err(Fault::WritesTooMuch) } else { Ok(()) }
+        if table.written_bytes() > bytes_max {
+            Err(Fault::WritesTooMuch)
+        } else {
+            self.check_memory(table, effort)
+        }
     }
 
     /// Counts earlier visits of this command once more.

@@ -29,6 +29,8 @@ pub(super) struct Table {
     undo: Vec<Undo>,
     /// The bytes that the [`Undo::Edit`] records put back, in the order of those records.
     replaced: Vec<u8>,
+    /// The bytes of the pages that the [`Undo::Swap`] records put back.
+    swapped_bytes: usize,
     written_bytes: usize,
 }
 
@@ -78,6 +80,16 @@ enum Undo {
     Edit { slot: SlotId, inserted: Range<usize>, replaced_bytes: usize },
 }
 
+impl Change {
+    fn bytes(&self) -> usize {
+        match &self.content {
+            Content::Deleted => 0,
+            Content::Written(page) => page.len(),
+            Content::Edited(page) => page.len(),
+        }
+    }
+}
+
 impl Table {
     /// The slot of a page, which is added if the page is used for the first time.
     pub(super) fn slot(&mut self, name: PageName<'_>, number: u64) -> SlotId {
@@ -120,7 +132,7 @@ impl Table {
         let is_new = is_new || self.is_new(slot);
         let content = page.map(Content::Written).or((!is_new).then_some(Content::Deleted));
         let before = self.swap(slot, content.map(|content| Change { content, is_new }));
-        self.undo.push(Undo::Swap(slot, before));
+        self.log_swap(slot, before);
     }
 
     /// Replaces a range of a page's bytes. The page is copied only for its first edit.
@@ -138,7 +150,7 @@ impl Table {
             [&old[..range.start], bytes, &old[range.end..]].iter().for_each(|it| page.extend_from_slice(it));
             let change = Change { content: Content::Edited(page), is_new: self.is_new(slot) };
             let before = self.swap(slot, Some(change));
-            self.undo.push(Undo::Swap(slot, before));
+            self.log_swap(slot, before);
         }
     }
 
@@ -148,7 +160,10 @@ impl Table {
             && let Some(undo) = self.undo.pop()
         {
             match undo {
-                Undo::Swap(slot, before) => drop(self.swap(slot, before)),
+                Undo::Swap(slot, before) => {
+                    self.swapped_bytes -= before.as_ref().map_or(0, Change::bytes);
+                    self.swap(slot, before);
+                }
                 Undo::Edit { slot, inserted, replaced_bytes } => {
                     let (weight, start) = (self.weight(slot), self.replaced.len() - replaced_bytes);
                     match &mut self.slots[slot.0].change {
@@ -196,6 +211,12 @@ impl Table {
         self.written_bytes
     }
 
+    /// The memory of the log that undoes the changes.
+    #[inline]
+    pub(super) fn undo_bytes(&self) -> usize {
+        size_of_val(&self.undo[..]) + self.replaced.len() + self.swapped_bytes
+    }
+
     /// Whether the source need not be asked for a page, because the step has read or changed it.
     pub(super) fn knows(&self, slot: SlotId) -> bool {
         self.slots[slot.0].change.is_some() || self.slots[slot.0].stored.is_some()
@@ -231,6 +252,11 @@ impl Table {
         let before = std::mem::replace(&mut self.slots[slot.0].change, change);
         self.written_bytes += self.weight(slot);
         before
+    }
+
+    fn log_swap(&mut self, slot: SlotId, before: Option<Change>) {
+        self.swapped_bytes += before.as_ref().map_or(0, Change::bytes);
+        self.undo.push(Undo::Swap(slot, before));
     }
 
     fn is_new(&self, slot: SlotId) -> bool {

@@ -69,6 +69,11 @@ impl Encoder {
         }
     }
 
+    /// The memory of the parts so far, unless they are those of a stream.
+    pub(crate) fn bytes(&self) -> usize {
+        self.body.len() + size_of_val(&self.fields[..])
+    }
+
     /// The value for a server; `None` if it has no parts. The servers differ only in hashes whose fields expire.
     #[must_use]
     pub fn finish(self, server: Server) -> Option<Encoded> {

@@ -78,7 +78,9 @@ impl Register {
 fn status_of(fault: Fault) -> Status {
     match fault {
         Fault::Later | Fault::Damaged => Status::WrongKind,
-        Fault::ReadsTooMuch | Fault::WritesTooMuch | Fault::ElementTooLarge => Status::TooLarge,
+        Fault::ReadsTooMuch | Fault::WritesTooMuch | Fault::HoldsTooMuch | Fault::ElementTooLarge => {
+            Status::TooLarge
+        }
     }
 }
 

@@ -16,9 +16,10 @@ use crate::commands::{
     integer, is_over_budget, reply_too_large,
 };
 use crate::events::Event;
+use crate::footprint::TOO_MUCH_MEMORY;
 use crate::limits::{
     REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_RUNS_MAX, REDIS_RUNS_BYTES, REDIS_RUNS_CHANGED_BYTES_MAX,
-    REDIS_SCRIPT_STEPS_MAX,
+    REDIS_SCRIPT_STEPS_MAX, UNCOUNTED_REPLY_BYTES,
 };
 use crate::pages::{PageCache, whole_string};
 use crate::reply::Reply;
@@ -323,7 +324,16 @@ impl<'a> State<'a> {
         self.needs_long_step |= is_about_size(&reply);
         let growth = view.changed_bytes().saturating_sub(before.1);
         self.changed_bytes += if writes { growth + self.entry_bytes(place) } else { 0 };
-        self.answer(&reply).or_else(|stop| {
+        let answered = self.answer(&reply);
+        if answered.is_ok()
+            && (checkpoint.is_some() || !writes)
+            && let Err(error) = self.hold_reply(&reply, writes)
+        {
+            self.replies.discard();
+            checkpoint.into_iter().for_each(|to| self.views[at as usize].0.roll_back(key, to));
+            return if shares_budget { Err(Stop::Full) } else { self.answer(&error) };
+        }
+        answered.or_else(|stop| {
             self.replies.discard();
             self.needs_long_step = true;
             match checkpoint {
@@ -403,9 +413,12 @@ impl<'a> State<'a> {
             self.page_cache.map(|page_cache| (page_cache, page_cache.mark(), page_cache.is_used())),
             self.page_bytes(),
         );
+        let writes = self.setting.writes;
         let refusal = calls.iter().find_map(|call| {
-            let answered = self.answer(&call.run(&mut view));
-            view.over_limit().filter(|_| is_whole).cloned().or(answered.err().map(|_| TOO_LARGE))
+            let reply = call.run(&mut view);
+            let answered = self.answer(&reply).map_err(|_| TOO_LARGE);
+            let held = answered.and_then(|()| self.hold_reply(&reply, writes));
+            view.over_limit().filter(|_| is_whole).cloned().or(held.err())
         });
         let lack = others.as_ref().and_then(|others| others.keys.borrow_mut().lack.take());
         let is_barred = others.as_ref().is_some_and(|others| self.take_back(others.keys.take(), &mut places));
@@ -416,7 +429,8 @@ impl<'a> State<'a> {
         let refusal = lack.as_ref().map(Lack::reply).or(refusal).or(is_too_large.then_some(TOO_MANY_PAGES));
         // The command may have hit a limit that earlier commands of the batch have used up. It then runs in the next
         // batch.
-        let is_full = (before.is_some_and(|it| it.2) && view.over_limit().is_some_and(is_over_budget))
+        let is_full = (before.is_some_and(|it| it.2)
+            && (view.over_limit().is_some_and(is_over_budget) || refusal == Some(TOO_MUCH_MEMORY)))
             || (others.is_some() && self.replies.bytes() > 0 && refusal == Some(TOO_LARGE));
         if let Some(error) =
             refusal.as_ref().or(view.over_limit()).filter(|_| !is_full && !is_barred && lack.is_none())
@@ -424,7 +438,8 @@ impl<'a> State<'a> {
             // Decide whether to run the command again with higher limits (as a long step). That is done if it has
             // exceeded a limit on size. A script that has run out of time or memory is run again only if it has done
             // much work on stored data, as opposed to only computing.
-            let has_earned = view.work().earned() >= REDIS_SCRIPT_STEPS_MAX / 2 && *error != KEYSPACE_FULL;
+            let has_earned = view.work().earned() >= REDIS_SCRIPT_STEPS_MAX / 2
+                && ![KEYSPACE_FULL, TOO_MUCH_MEMORY].contains(error);
             self.needs_long_step |= has_earned || is_about_size(error);
         }
         if refusal.is_some() || is_full {
@@ -432,7 +447,7 @@ impl<'a> State<'a> {
             return match refusal {
                 _ if is_barred => Err(Stop::Barred),
                 // The limit's error is final, since running the commands at another node would only cost as much again.
-                Some(error) if others.is_some() && !is_full => {
+                Some(error) if (others.is_some() || error == TOO_MUCH_MEMORY) && !is_full => {
                     self.replies.discard();
                     self.answer(&if is_multi { error.discarding_multi() } else { error })
                 }
@@ -484,6 +499,16 @@ impl<'a> State<'a> {
     fn answer(&mut self, reply: &Reply) -> Result<(), Stop> {
         let (out, bytes_max) = (self.replies.out(), self.limits.bytes(REPLY_BYTES_MAX));
         if encode(reply, out, bytes_max) && out.len() <= bytes_max { Ok(()) } else { Err(Stop::Barred) }
+    }
+
+    /// Counts the memory of the reply that was just encoded, once the batch's replies are long.
+    #[inline]
+    fn hold_reply(&mut self, reply: &Reply, is_kept: bool) -> Result<(), Reply> {
+        match self.page_cache.filter(|_| self.replies.out().len() > UNCOUNTED_REPLY_BYTES) {
+            // An error takes the place of a reply that had no room, so it must not be refused in turn.
+            Some(page_cache) if !matches!(reply, Reply::Error(_)) => page_cache.hold_reply(reply, is_kept),
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// An empty working copy (view) for commands, with a random seed of its own.
@@ -567,6 +592,7 @@ fn listings_of(calls: &[Call]) -> Listings {
 #[must_use]
 pub fn is_about_size(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(_))
+        && *reply != TOO_MUCH_MEMORY
         && (is_over_budget(reply) || [TOO_LARGE, TOO_MUCH_WRITTEN, reply_too_large()].contains(reply))
 }
 

@@ -35,6 +35,8 @@ pub(super) struct Bridge<'b, 'v> {
     /// The pub/sub messages that the script has published, in the form of [`Reply::Publishing`].
     published: Vec<Reply>,
     published_bytes: usize,
+    /// The size of Lua's heap before the script began.
+    heap_bytes: usize,
 }
 
 impl<'b, 'v> Bridge<'b, 'v> {
@@ -43,9 +45,20 @@ impl<'b, 'v> Bridge<'b, 'v> {
         budget: &'b Budget,
         grants: Option<&'b Grants>,
         may_write: bool,
+        heap_bytes: usize,
     ) -> Self {
         let (protocol, shared_steps, published, published_bytes) = Default::default();
-        Self { view, protocol, budget, grants, may_write, shared_steps, published, published_bytes }
+        Self {
+            view,
+            protocol,
+            budget,
+            grants,
+            may_write,
+            shared_steps,
+            published,
+            published_bytes,
+            heap_bytes,
+        }
     }
 
     /// Serves `redis.call` or `redis.pcall` if `is_command`, and otherwise `redis.setresp`. Returns whether the call
@@ -56,6 +69,7 @@ impl<'b, 'v> Bridge<'b, 'v> {
         (is_command, count, args): (bool, usize, Table),
     ) -> LuaResult<(bool, Value)> {
         self.budget.charge(CALL_STEPS + count * WORD_STEPS)?;
+        self.note_heap(lua.used_memory());
         let (before, earned) = (self.view.work().steps(), self.view.work().earned());
         let (Ok(reply) | Err(reply)) = match is_command {
             true => self.words(count, &args).and_then(parse).and_then(|call| self.run(&call)),
@@ -82,6 +96,7 @@ impl<'b, 'v> Bridge<'b, 'v> {
     /// The script's reply, together with the messages that it has published. Returns `Err` if a limit was exceeded.
     pub(super) fn finish(self, reply: Result<Reply, Reply>) -> Result<Reply, Reply> {
         self.view.is_draining = false;
+        self.note_heap(0);
         // The script is charged for its measured CPU time if that exceeds its counted work. Otherwise one batch or
         // MULTI could hold many scripts that are slow although they count little work.
         let steps = self.budget.spent().max(self.budget.timed_steps().min(REDIS_SCRIPT_STEPS_MAX));
@@ -91,6 +106,12 @@ impl<'b, 'v> Bridge<'b, 'v> {
             Ok(reply) if self.published.is_empty() => Ok(reply),
             Ok(reply) => Ok(Reply::Publishing(self.published.into_iter().chain([reply]).collect())),
         }
+    }
+
+    /// Counts the growth of Lua's heap toward the memory of the step.
+    fn note_heap(&self, bytes: usize) {
+        let grown = bytes.saturating_sub(self.heap_bytes);
+        self.view.page_cache().into_iter().for_each(|page_cache| page_cache.note_script(grown));
     }
 
     fn words(&self, count: usize, args: &Table) -> Result<Vec<Bytes>, Reply> {

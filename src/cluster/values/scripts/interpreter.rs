@@ -96,7 +96,13 @@ impl Interpreter {
         let memory_bytes = view.limits().script_bytes(self.budget.per_request(REDIS_SCRIPT_MEMORY_BYTES_MAX));
         let (limits, seed) = (Limits { steps, memory_bytes }, view.draw());
         let may_write = may_write && compiled.may_write;
-        let mut bridge = Bridge::new(view, sandbox.budget(), bound.grants.as_ref(), may_write);
+        let mut bridge = Bridge::new(
+            view,
+            sandbox.budget(),
+            bound.grants.as_ref(),
+            may_write,
+            sandbox.lua().used_memory(),
+        );
         let ran = sandbox.lua().scope(|scope| {
             hook.raw_set(1, scope.create_function_mut(|lua, words| bridge.serve(lua, words))?)?;
             Ok(sandbox.run(&compiled.script, bound.keys, bound.args, seed, limits))

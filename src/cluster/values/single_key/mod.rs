@@ -15,7 +15,7 @@ pub(super) mod replies;
 mod tests;
 
 pub use copies::{Claim, FETCHED_PAGES_MAX, Fetched, PageCopy, Ticket};
-pub use replies::{REPLY_LOST, Replies, decode_replies, take_reply};
+pub use replies::{REPLY_LOST, Replies, decode_replies, decoding_bytes, take_reply};
 
 use super::call::{Access, Call};
 use super::commands::{Conversion, KEYSPACE_FULL, Kind, Stored, TOO_MUCH_WORK, View};
@@ -413,7 +413,7 @@ fn run_calls(
         {
             return Err(Status::Unmet);
         }
-        let fits = collector.add(&reply);
+        let fits = collector.add(&reply, || view.hold_reply(&reply, setting.writes));
         is_alone &= reader.left() == 0;
         let is_over_share = keys > 1 && (!fits || reply == TOO_MUCH_WORK || view.changed_bytes() > bytes_max);
         // In a transaction, the actions for other keys may write even if this one only reads.
@@ -428,6 +428,11 @@ fn run_calls(
         if is_over_share || (is_cut && !is_alone && !setting.planted.is(Mutant::CutMulti)) {
             return Err(Status::TooLarge);
         }
+    }
+    // A transaction's commit has no limit on memory. It could do work that the trial has left out, and so exceed a
+    // limit that the trial has kept.
+    if head.time.is_some() && view.page_cache().is_some_and(PageCache::has_lacked_memory) {
+        return Err(Status::TooLarge);
     }
     key.iter().for_each(|key| view.convert_if_due(key));
     let change = view.take_changes().find(|(changed, _)| Some(changed) == key.as_ref());

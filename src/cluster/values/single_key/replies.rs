@@ -4,7 +4,7 @@
 //! A reply is a tag, a number in LEB128, and then its bytes or its items. Receipts are written with every change of
 //! their key, so the encoding is short: a small count takes two bytes, and an OK one.
 
-use crate::limits::{REDIS_BATCH_REPLY_BYTES_MAX, REDIS_REPLY_DEPTH_MAX};
+use crate::limits::{REDIS_BATCH_REPLY_BYTES_MAX, REDIS_REPLY_DEPTH_MAX, UNCOUNTED_REPLY_BYTES};
 use crate::reply::{Fate, Reply};
 use bytes::{Buf, Bytes};
 use gtstore_protocol::leb128;
@@ -76,17 +76,23 @@ impl Collector {
         }
     }
 
-    /// Returns whether the reply fits. If not, an error takes its place.
-    pub(super) fn add(&mut self, reply: &Reply) -> bool {
+    /// Returns whether the reply fits. If not, an error takes its place. Once the replies are long, `hold` is called to
+    /// count this one's memory.
+    pub(super) fn add(&mut self, reply: &Reply, hold: impl FnOnce() -> Result<(), Reply>) -> bool {
         let (start, weight) = (self.all.len(), self.weight + reply.weight());
-        let fits = weight <= REDIS_REPLY_BYTES_MAX && encode(reply, &mut self.all, self.bytes_max);
-        if fits {
-            self.weight = weight;
-        } else {
-            self.all.truncate(start);
-            encode(&TOO_LARGE, &mut self.all, usize::MAX);
+        let held = match weight <= REDIS_REPLY_BYTES_MAX && encode(reply, &mut self.all, self.bytes_max) {
+            true if self.all.len() > UNCOUNTED_REPLY_BYTES => hold(),
+            true => Ok(()),
+            false => Err(TOO_LARGE),
+        };
+        match &held {
+            Ok(()) => self.weight = weight,
+            Err(error) => {
+                self.all.truncate(start);
+                encode(error, &mut self.all, usize::MAX);
+            }
         }
-        fits
+        held.is_ok()
     }
 
     pub(super) fn finish(self) -> Replies {
@@ -98,6 +104,24 @@ impl Collector {
 /// The replies in these bytes.
 pub fn decode_replies(mut encoded: Bytes) -> impl Iterator<Item = Reply> {
     std::iter::from_fn(move || (!encoded.is_empty()).then(|| take_reply(&mut encoded)))
+}
+
+/// The memory in which the replies in these bytes are decoded and written to their client, without the longest string.
+#[must_use]
+pub fn decoding_bytes(encoded: &[u8]) -> usize {
+    let (mut rest, mut items, mut longest) = (encoded, 0, 0);
+    while let Some(&tag) = rest.split_off_first() {
+        items += 1;
+        let Some((number, after)) = leb128::split(rest).filter(|_| ![OK, LOST].contains(&tag)) else {
+            continue;
+        };
+        let is_string = [ERROR, BULK, TEXT, LINE].contains(&tag);
+        let length =
+            if is_string { usize::try_from(number).unwrap_or(usize::MAX).min(after.len()) } else { 0 };
+        (rest, longest) = (&after[length..], length.max(longest));
+    }
+    // RESP takes a few bytes more for each item.
+    items * (size_of::<Reply>() + 4) + encoded.len() - longest
 }
 
 /// Removes the first reply from these bytes.
@@ -231,7 +255,7 @@ mod tests {
 
     fn collected(replies: &[Reply]) -> Replies {
         let mut collector = Collector::new(1, 0);
-        assert!(replies.iter().all(|reply| collector.add(reply)));
+        assert!(replies.iter().all(|reply| collector.add(reply, || Ok(()))));
         collector.finish()
     }
 

@@ -157,6 +157,8 @@ impl Across {
                 Ok(Next::Share)
             }
             Stage::New | Stage::Queued | Stage::Ready => {
+                // Keys beyond the limit of a transaction are only sorted, which takes an eighth of a request's memory.
+                cx.check_memory(own.calls.iter().map(|it| it.call.keys().count()).sum::<usize>() / 8)?;
                 self.priority = Ticket { number: cx.time().0 << 16 | cx.seed & 0xffff };
                 Ok(self.begin(cx))
             }

@@ -25,8 +25,11 @@ use gtstore_protocol::ring::sector_of_slot;
 use gtstore_protocol::splitmix::SplitMix;
 use gtstore_protocol::types::{Instant, KeyspaceId, SectorId};
 use gtstore_protocol::wire::client::{DataResult, KeyResult, Rejection};
+use gtstore_values::TOO_MUCH_MEMORY;
+use gtstore_values::limits::UNCOUNTED_REPLY_BYTES;
 use gtstore_values::reply::Reply;
 use gtstore_values::runs::{Commands, Draft, Progress, Run, Terms, address, decode_progress};
+use gtstore_values::single_key::decoding_bytes;
 use slab::Slab;
 use std::collections::BTreeMap;
 
@@ -106,6 +109,8 @@ pub(super) struct Batches {
     /// The commands that have been answered or cannot be batched, for the runner to take.
     pub(super) ended: Vec<EndedRun>,
     pub(super) scatters: Scatters,
+    /// The memory that this node has for decoding the replies to one connection's commands.
+    memory_bytes: usize,
 }
 
 #[derive(Debug, Default)]
@@ -132,6 +137,7 @@ impl Batches {
 
     /// Puts the submissions into batches, and sends the batches that are due.
     pub(super) fn advance(&mut self, cx: &mut SendContext<'_>) {
+        self.memory_bytes = cx.local.node.step_memory_bytes();
         if self.scatters.is_due() {
             self.scatters.advance(cx.local, &mut self.arrived, &mut self.ended);
         }
@@ -148,7 +154,7 @@ impl Batches {
 
     /// Takes the leader's answer to a batch.
     pub(super) fn answer(&mut self, batch_id: usize, result: &DataResult) {
-        let SentBatch { mut runs, is_lone, .. } = self.take_sent(batch_id);
+        let SentBatch { route, mut runs, is_lone } = self.take_sent(batch_id);
         if let Some(BatchedRun { mut submission, .. }) = runs.pop_if(|_| is_lone) {
             let Some(reply) = lone::reply(result) else {
                 submission.commands.keep_in_batch();
@@ -174,7 +180,17 @@ impl Batches {
             if batch_bytes > FRAME_BYTES_FREE.max(replies.len() + replies.len() / 4) {
                 replies = Bytes::copy_from_slice(&replies);
             }
+            // The leader may have more free memory than this node. The reply to a write is delivered all the same,
+            // because it may have the only copy of popped elements.
+            let is_too_large = replies.len() > UNCOUNTED_REPLY_BYTES
+                && !route.writes
+                && decoding_bytes(&replies) > self.memory_bytes;
             match count {
+                1 if is_too_large => self.end(submission, Some(Replies::Same(1, TOO_MUCH_MEMORY))),
+                // Only the last reply can be so large. Its command is sent again, as the first.
+                2.. if is_too_large => {
+                    self.end(submission, Some(Replies::Encoded(count.min(sent + 1) - 1, replies)))
+                }
                 // The leader does not know the command's script, so it is sent again with its text.
                 0 if !is_barred && !replies.is_empty() => match submission.commands.spell_out() {
                     true => self.arrived.push(submission),

@@ -114,6 +114,10 @@ impl Multi {
 
     /// Sends each key's commands.
     fn begin(&mut self, way: Way, cx: &TaskContext<'_>) -> Result<Next, Reply> {
+        // The commands of a MULTI share one request, so one of them takes about half as much as a key of an MGET.
+        let keys = self.work.calls.iter().map(|it| it.call.keys().count()).sum::<usize>();
+        let keys = keys.saturating_sub(self.work.calls.len() / 2);
+        cx.check_memory(keys).map_err(|error| self.work.discarded(error))?;
         if self.work.calls.iter().any(|it| cx.local.is_eventual(&it.database)) {
             let only = self.work.calls.pop().filter(|_| self.work.form == Form::Single);
             let DatabaseCall { database, call } = only.ok_or_else(|| needs_strong("multi"))?;

@@ -127,11 +127,12 @@ impl Pop {
     }
 }
 
-/// Refuses a blocking pop that is malformed, or whose keyspace is eventual.
+/// Refuses a blocking pop that is malformed, has too many keys, or whose keyspace is eventual.
 pub(super) fn check(database: &Database, call: &Call, cx: &TaskContext<'_>) -> Result<(), Reply> {
     if cx.local.is_eventual(database) {
         return Err(needs_strong(call.spec.name));
     }
+    cx.check_memory(call.keys().count())?;
     Some(call.run(&mut cx.view(cx.time()))).filter(|reply| reply.fate().is_some()).map_or(Ok(()), Err)
 }
 

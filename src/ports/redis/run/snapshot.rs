@@ -257,5 +257,6 @@ impl Pages for Trial<'_> {
 
     fn limits(&self) -> StepLimits {
         StepLimits::short(self.cx.local.table.map(|table| table.level).unwrap_or_default())
+            .within(self.cx.local.node.step_memory_bytes())
     }
 }

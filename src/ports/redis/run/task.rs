@@ -4,10 +4,12 @@
 use super::ask::{Answer, Ask};
 use super::io::{Database, Local, Watched};
 use super::work::Work;
+use crate::limits::REDIS_TASK_KEY_BYTES;
 use gtstore_protocol::limits::LARGE_VALUE_BYTES_MAX;
 use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings, Profile};
 use gtstore_protocol::types::{Key, KeyspaceId, WallMs};
 use gtstore_protocol::wire::client::Rejection;
+use gtstore_values::TOO_MUCH_MEMORY;
 use gtstore_values::commands::View;
 use gtstore_values::reply::Reply;
 use gtstore_values::runs::Commands;
@@ -87,6 +89,12 @@ impl TaskContext<'_> {
     /// Lowers a cap on the task's memory to suit the node's budget.
     pub(super) fn cap(&self, bytes_max: usize) -> usize {
         self.local.node.budget().per_request(bytes_max)
+    }
+
+    /// Refuses a task that is about to make a request for each of this many keys, unless the node has the memory.
+    pub(super) fn check_memory(&self, keys: usize) -> Result<(), Reply> {
+        let fits = keys.saturating_mul(REDIS_TASK_KEY_BYTES) <= self.local.node.step_memory_bytes();
+        if fits { Ok(()) } else { Err(TOO_MUCH_MEMORY) }
     }
 
     /// The cluster's time, or this node's wall clock if that is unknown. The wall clock may be wrong, so a task that

@@ -232,6 +232,38 @@ fn a_value_that_a_write_has_removed_is_delivered_however_small_the_memory_budget
 }
 
 #[test]
+fn a_command_with_more_keys_than_the_node_has_memory_for_is_refused_before_any_request() {
+    let mut stage = Stage::within(Budget { bytes: 64 << 20 });
+    let keys: Vec<String> = (0..50_000).map(|key| key.to_string()).collect();
+    stage.submit(0, Job::Call(Database::default(), call(&format!("MGET {}", keys.join(" ")))));
+    stage.advance();
+    assert!(stage.sent.is_empty());
+    assert!(
+        matches!(&stage.outcomes[..], [Outcome::Reply(reply)] if *reply == gtstore_values::TOO_MUCH_MEMORY)
+    );
+}
+
+#[test]
+fn a_read_whose_reply_only_its_leader_had_the_memory_for_is_refused() {
+    let mut stage = Stage::within(Budget { bytes: 128 << 20 });
+    for job in 1..=4 {
+        stage.submit(0, commands(&[&format!("RPUSH list{}", " x".repeat(100_000))]));
+        stage.finish(job);
+    }
+    // The runner sends the batch while its node is full, and the node runs it when it is empty.
+    stage.cluster.host(1).node.note_memory(120 << 20, 0);
+    stage.submit(0, commands(&["LRANGE list 0 -1"]));
+    stage.advance();
+    stage.cluster.host(1).node.note_memory(0, 0);
+    stage.serve();
+    stage.finish(5);
+    let Some(Outcome::Commands(_, Replies::Same(1, reply))) = stage.outcomes.pop() else {
+        panic!("it was decoded")
+    };
+    assert_eq!(reply, gtstore_values::TOO_MUCH_MEMORY);
+}
+
+#[test]
 fn entries_are_the_last_reply_if_the_outcome_for_a_later_stream_is_unknown() {
     for (reason, is_last) in [(Rejection::Unconfirmed, true), (Rejection::BadCommand, false)] {
         let mut stage = Stage::new();

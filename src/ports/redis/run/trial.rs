@@ -78,7 +78,11 @@ fn try_one(work: &Work, views: &mut BTreeMap<&Database, View<'_>>) -> Result<Rep
     for (database, key) in work.named_keys(false) {
         views.get_mut(database).map_or(Ok(()), |view| view.reach(key))?;
     }
-    let replies = work.calls.iter().filter_map(|it| Some(it.call.run(views.get_mut(&it.database)?)));
+    let replies = work.calls.iter().filter_map(|it| {
+        let view = views.get_mut(&it.database)?;
+        let reply = it.call.run(view);
+        Some(view.hold_reply(&reply, false).err().unwrap_or(reply))
+    });
     let CappedReply { reply, is_whole } = work.reply(replies);
     let over_limit = views.values().find_map(View::over_limit).cloned().or((!is_whole).then(reply_too_large));
     over_limit.filter(|_| work.writes() || work.reaches()).map_or(Ok(reply), Err)

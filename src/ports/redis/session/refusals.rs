@@ -46,6 +46,7 @@ const LIMITS: [Limit; 6] = [
             "ERR too large a change for one atomic step",
             "ERR too large for one atomic step",
             "ERR too much work for one atomic step",
+            "ERR too little free memory on the node",
             "ERR this command must copy a whole collection",
             "ERR the transaction has written too much",
             "ERR the transaction is too large",

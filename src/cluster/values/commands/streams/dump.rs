@@ -3,8 +3,9 @@
 use super::id::Id;
 use super::records::{Consumer, Pending};
 use super::{Entry, Stream};
-use crate::commands::dump::BAD_FORMAT;
+use crate::commands::dump::{BAD_FORMAT, PAYLOAD_COPIES};
 use crate::commands::view::{DAMAGED, View};
+use crate::footprint::CHANGE;
 use crate::prefixed::{split_prefixed, write_prefixed};
 use crate::rdb::{Encoder, Part, StreamId};
 use crate::reply::Reply;
@@ -32,6 +33,7 @@ impl Stream<'_> {
                 words.push(fields.slice_ref(word));
             }
             self.work.reserve(words.len() * size_of::<Bytes>())?;
+            self.hold(fields.len() + size_of::<Id>(), PAYLOAD_COPIES)?;
             encoder.add(&Part::Entry { id: id.into(), words });
         }
         encoder.add(&Part::Ids { last: self.last.into(), added: self.added, deleted: self.deleted.into() });
@@ -62,6 +64,7 @@ impl Stream<'_> {
         for part in parts {
             match (part, &latest) {
                 (Part::Entry { id, words }, None) if Id::from(*id) > self.last => {
+                    self.hold(1, CHANGE + 2 * part.bytes())?;
                     let mut fields = Vec::new();
                     words.iter().for_each(|word| write_prefixed(&mut fields, word));
                     self.last = (*id).into();

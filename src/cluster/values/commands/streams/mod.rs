@@ -22,9 +22,12 @@ pub(crate) mod read;
 mod records;
 pub(crate) mod removal;
 
+use super::Conversion;
 use super::view::{DAMAGED, Item, NOT_PORTABLE, View};
 use super::work::{READ_ENTRY, Work};
+use crate::footprint::{BUFFER, CHANGE, ITEM, STREAM_ENTRY};
 use crate::kind::Kind;
+use crate::limits::{STREAM_READ_BYTES, STREAM_READ_MEMORY_PART};
 use crate::pages::stream::{Place, Trees};
 use crate::pages::{PageCache, is_head};
 use crate::prefixed::split_prefixed;
@@ -52,6 +55,9 @@ struct Stream<'a> {
     /// during the command do not see them.
     changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     work: &'a Work,
+    page_cache: &'a PageCache<'a>,
+    /// The bytes of entries and new records at which a read ends its reply.
+    read_bytes: usize,
     now_ms: u64,
 }
 
@@ -164,7 +170,15 @@ impl<'a> Stream<'a> {
             (added, groups_made) = (take_number(facts)?, take_number(facts)?);
         }
         let (work, now_ms) = (view.work(), view.now_ms());
-        Ok(Self { trees, last, deleted, added, groups_made, changes: BTreeMap::new(), work, now_ms })
+        // A transaction's commit must deliver what its trial has delivered, whatever memory is free by then.
+        let read_bytes = match view.conversion {
+            Conversion::AtOnce => {
+                STREAM_READ_BYTES.min(page_cache.limits().memory_bytes() / STREAM_READ_MEMORY_PART)
+            }
+            Conversion::Deferred | Conversion::Due => STREAM_READ_BYTES,
+        };
+        let changes = BTreeMap::new();
+        Ok(Self { trees, last, deleted, added, groups_made, changes, work, page_cache, read_bytes, now_ms })
     }
 
     fn finish(mut self, key: &[u8]) -> Result<Bytes, Reply> {
@@ -173,6 +187,7 @@ impl<'a> Stream<'a> {
         [self.added, self.groups_made].into_iter().for_each(|number| write_number(&mut facts, number));
         self.trees.facts = facts.into();
         self.work.charge(self.changes.len() * READ_ENTRY);
+        self.hold(self.changes.len(), CHANGE)?;
         self.trees.update(self.changes.into_iter())?;
         Ok(self.trees.finish(key)?)
     }
@@ -218,11 +233,17 @@ impl<'a> Stream<'a> {
         self.trees.len()
     }
 
-    /// Charges the work of one search of the trees for this many items.
+    /// Charges the work and the memory of one search of the trees for this many items.
     fn spend(&self, items: usize) -> Result<(), Reply> {
         self.work.reserve(
             items.saturating_mul(READ_ENTRY).saturating_add(HEAD_BYTE_STEPS * self.trees.head_bytes()),
-        )
+        )?;
+        self.hold(items, STREAM_ENTRY)
+    }
+
+    /// As [`View::hold`].
+    fn hold(&self, count: usize, bytes_each: usize) -> Result<(), Reply> {
+        Ok(self.page_cache.hold(count.saturating_mul(bytes_each))?)
     }
 
     /// An entry as a reply: its id, and its fields and values.
@@ -235,6 +256,8 @@ impl<'a> Stream<'a> {
         }
         // Charge for the number of words, because even an empty one takes far more memory in a reply than in a page.
         self.work.reserve(words.len() * 2 * size_of::<Reply>())?;
+        // The entry, its id and its list of words are three more items, in three buffers.
+        self.hold(1, (words.capacity() + 3) * ITEM + 2 * BUFFER)?;
         Ok(Reply::Array(vec![(*id).into(), Reply::Array(words)]))
     }
 

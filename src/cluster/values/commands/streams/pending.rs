@@ -33,7 +33,7 @@ impl Stream<'_> {
     /// Acknowledges ids for a group. Returns those that were pending.
     pub(super) fn acknowledge(&mut self, group: &Group, ids: &[Id]) -> Result<BTreeSet<Id>, Reply> {
         let pending = self.pending(group, ids)?.into_iter().flatten();
-        Ok(pending.inspect(|it| self.remove_pending(group, it.id, &it.consumer)).map(|it| it.id).collect())
+        pending.map(|it| self.remove_pending(group, it.id, &it.consumer).map(|()| it.id)).collect()
     }
 
     fn idle_ms(&self, pending: &Pending) -> u64 {
@@ -124,7 +124,7 @@ pub(crate) fn xclaim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
         let (mut pending, mut replies) = (BTreeMap::from_iter(pending.map(|it| (it.id, it))), Vec::new());
         for (&id, (_, fields)) in ids.iter().zip(stream.find(&ids)?) {
             match (fields.or_else(|| claim.may_dangle.then(Bytes::new)), pending.get(&id)) {
-                (None, Some(old)) => stream.remove_pending(&group, id, &old.consumer),
+                (None, Some(old)) => stream.remove_pending(&group, id, &old.consumer)?,
                 (Some(fields), old)
                     if old.map_or(is_forced, |old| stream.idle_ms(old) >= claim.idle_ms_min) =>
                 {
@@ -162,7 +162,7 @@ pub(crate) fn xautoclaim(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
             for (old, (_, fields)) in pending.iter().zip(places) {
                 match fields {
                     None => {
-                        stream.remove_pending(&group, old.id, &old.consumer);
+                        stream.remove_pending(&group, old.id, &old.consumer)?;
                         deleted.push(old.id.into());
                     }
                     Some(fields) if stream.idle_ms(old) >= claim.idle_ms_min => {

@@ -13,7 +13,6 @@ use super::{Entry, Stream, first, text};
 use crate::commands::numbers::integer;
 use crate::commands::view::View;
 use crate::commands::words::{Outcome, is};
-use crate::limits::STREAM_READ_BYTES;
 use crate::pages::stream::doubling;
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -124,16 +123,16 @@ impl<'a> Request<'a> {
         args[self.keys.clone()].iter().zip(&args[self.keys.end..]).map(start).collect()
     }
 
-    fn room(&self) -> Room {
+    fn room(&self, stream: &Stream<'_>) -> Room {
         let records =
             self.reader.filter(|_| self.awaits_ack).map_or(0, |(_, name)| 2 * (ENTRY_BYTES + name.len()));
-        Room { bytes: (STREAM_READ_BYTES / self.keys.len()).max(1), entry_bytes: ENTRY_BYTES + records }
+        Room { bytes: (stream.read_bytes / self.keys.len()).max(1), entry_bytes: ENTRY_BYTES + records }
     }
 
     /// The first entries of a range of positions, as far as COUNT and the room in the reply allow. The first entry
     /// always fits.
     fn entries(&self, stream: &mut Stream<'_>, positions: Range<usize>) -> Result<Vec<Entry>, Reply> {
-        let (mut room, mut entries) = (self.room(), Vec::new());
+        let (mut room, mut entries) = (self.room(stream), Vec::new());
         for range in doubling(first(positions, self.count)) {
             entries
                 .extend(stream.entries(range)?.into_iter().take_while(|entry| room.take(entry.fields.len())));
@@ -184,7 +183,7 @@ impl<'a> Request<'a> {
     fn repeat(&self, stream: &mut Stream<'_>, (group, name): (&Group, &Bytes), after: Id) -> Outcome {
         stream.see_consumer(group, name, false)?;
         let span = stream.pending_span(group, Some(name), (after.next().unwrap_or(after), Id::MAX))?;
-        let (mut room, mut replies) = (self.room(), Vec::new());
+        let (mut room, mut replies) = (self.room(stream), Vec::new());
         for range in doubling(first(span, self.count)) {
             let pending = stream.pending_at(group, Some(name), range)?;
             let places = stream.find(&pending.iter().map(|it| it.id).collect::<Vec<_>>())?;

@@ -13,6 +13,7 @@
 use super::Stream;
 use super::id::{Id, take_number, write_number};
 use crate::commands::view::DAMAGED;
+use crate::footprint::{BUFFER, ITEM, MAPPED};
 use crate::limits::STREAM_NAME_BYTES_MAX;
 use crate::pages::stream::{Pair, Place};
 use crate::reply::Reply;
@@ -166,7 +167,7 @@ impl Stream<'_> {
     pub(super) fn remove_consumer(&mut self, group: &Group, name: &[u8]) -> Result<usize, Reply> {
         let span = self.span(group.pending_prefix(Some(name)))?;
         let ids = self.owned(group, name, span)?;
-        ids.iter().for_each(|&id| self.remove_pending(group, id, name));
+        ids.iter().try_for_each(|&id| self.remove_pending(group, id, name))?;
         self.changes.insert(named(&group.prefix(&[CONSUMERS]), name), None);
         Ok(ids.len())
     }
@@ -190,6 +191,8 @@ impl Stream<'_> {
         consumer: Option<&[u8]>,
         span: Range<usize>,
     ) -> Result<Vec<Pending>, Reply> {
+        // A pending entry is shown as an array of four items, one of which is its id.
+        self.hold(span.len(), 5 * ITEM + BUFFER)?;
         if let Some(name) = consumer {
             let ids = self.owned(group, name, span)?;
             return self.pending(group, &ids)?.into_iter().collect::<Option<_>>().ok_or(DAMAGED);
@@ -217,8 +220,9 @@ impl Stream<'_> {
     ) -> Result<(), Reply> {
         check_name(&new.consumer)?;
         self.work.reserve(2 * new.consumer.len())?;
+        self.hold(2, MAPPED + BUFFER + new.consumer.len())?;
         if old.is_none_or(|old| old.consumer != new.consumer) {
-            old.into_iter().for_each(|old| self.remove_pending(group, old.id, &old.consumer));
+            old.into_iter().try_for_each(|old| self.remove_pending(group, old.id, &old.consumer))?;
             self.changes.insert(new.id.behind(&group.pending_prefix(Some(&new.consumer))), Some(Vec::new()));
         }
         let mut value = Vec::with_capacity(12 + new.consumer.len());
@@ -228,10 +232,12 @@ impl Stream<'_> {
         Ok(())
     }
 
-    pub(super) fn remove_pending(&mut self, group: &Group, id: Id, consumer: &[u8]) {
+    pub(super) fn remove_pending(&mut self, group: &Group, id: Id, consumer: &[u8]) -> Result<(), Reply> {
+        self.hold(2, MAPPED + BUFFER + consumer.len())?;
         for of in [None, Some(consumer)] {
             self.changes.insert(id.behind(&group.pending_prefix(of)), None);
         }
+        Ok(())
     }
 
     fn owned(&mut self, group: &Group, name: &[u8], span: Range<usize>) -> Result<Vec<Id>, Reply> {
@@ -243,6 +249,8 @@ impl Stream<'_> {
     /// and value, sorted by name.
     fn by_name(&mut self, prefix: Vec<u8>) -> Result<Vec<Pair>, Reply> {
         let span = self.span(prefix.clone())?;
+        // A group or a consumer is shown as a map of up to six pairs.
+        self.hold(span.len(), 13 * ITEM + BUFFER)?;
         let mut records = self.records(&prefix, span)?;
         for (name, _) in &mut records {
             *name = name.slice_ref(name.get(size_of::<u16>()..).ok_or(DAMAGED)?);

@@ -78,9 +78,14 @@ impl Trees<'_> {
         for divisor in [1, 8, 128] {
             let bytes = STREAM_RECLAIMED_BYTES / divisor;
             match if divisor == 1 { self.shrink(bytes, REBUILT_BYTES.1) } else { self.reclaim(bytes) } {
-                // Leave a quarter of the limit free, because the command's own entry is yet to be written.
-                Ok(()) if page_cache.written_bytes() <= PAGES_WRITTEN_BYTES_MAX / 4 * 3 => break,
-                Ok(()) | Err(Fault::ReadsTooMuch | Fault::WritesTooMuch) => {
+                // Leave a quarter of each limit free, because the command's own entry is yet to be written.
+                Ok(())
+                    if page_cache.written_bytes() <= PAGES_WRITTEN_BYTES_MAX / 4 * 3
+                        && page_cache.has_memory_to_spare() =>
+                {
+                    break;
+                }
+                Ok(()) | Err(Fault::ReadsTooMuch | Fault::WritesTooMuch | Fault::HoldsTooMuch) => {
                     page_cache.undo(mark);
                     self.state = state.clone();
                 }

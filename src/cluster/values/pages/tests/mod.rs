@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 mod fields;
 mod in_place;
+mod memory;
 mod steps;
 mod streams;
 mod strings;

@@ -19,15 +19,15 @@ const SETTING: Setting = Setting {
 
 /// The result of commands that ran atomically, which the test inspects without storing it.
 #[derive(Debug)]
-struct Step {
-    replies: Vec<Reply>,
-    is_barred: bool,
-    heads: Vec<Option<Stored>>,
+pub(super) struct Step {
+    pub(super) replies: Vec<Reply>,
+    pub(super) is_barred: bool,
+    pub(super) heads: Vec<Option<Stored>>,
     steps: usize,
-    pages: Vec<(Bytes, Option<Bytes>)>,
+    pub(super) pages: Vec<(Bytes, Option<Bytes>)>,
 }
 
-fn calls(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<Call> {
+pub(super) fn calls(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<Call> {
     lines.into_iter().map(|line| parse(line.as_ref())).collect()
 }
 
@@ -36,7 +36,7 @@ impl Shard {
         Held { stored: self.keys.get(key).cloned(), version: 1 }
     }
 
-    fn as_run(&self, calls: &[Call], is_multi: bool) -> Step {
+    pub(super) fn as_run(&self, calls: &[Call], is_multi: bool) -> Step {
         let (mut commands, mut draft, page_cache) =
             (Commands::default(), Draft::default(), PageCache::new(self));
         match is_multi {
@@ -59,8 +59,12 @@ impl Shard {
         }
     }
 
-    fn as_batch(&self, calls: &[Call], sharers: usize) -> Result<Step, Status> {
-        let Action::Redis { batch, .. } = Head::default().run_all(calls, sharers) else { panic!() };
+    pub(super) fn as_batch(&self, calls: &[Call], sharers: usize) -> Result<Step, Status> {
+        self.as_action(Head::default(), calls, sharers)
+    }
+
+    pub(super) fn as_action(&self, head: Head, calls: &[Call], sharers: usize) -> Result<Step, Status> {
+        let Action::Redis { batch, .. } = head.run_all(calls, sharers) else { panic!() };
         let (key, page_cache) = (&calls[0].args[1], PageCache::new(self));
         let (replies, change) =
             single_key::run(&batch, self.held(key), SETTING, Some(Paging { key, page_cache: &page_cache }))?;
@@ -73,7 +77,7 @@ impl Shard {
         })
     }
 
-    fn push_large(&mut self, count: usize, bytes: usize) {
+    pub(super) fn push_large(&mut self, count: usize, bytes: usize) {
         let line = format!("RPUSH q {}", "x".repeat(bytes));
         (0..count).for_each(|_| assert_eq!(self.run(&line).fate(), None));
     }

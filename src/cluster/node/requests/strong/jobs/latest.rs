@@ -69,7 +69,7 @@ pub fn rules(env: &Env) -> Rules {
         value_bytes_max: env.table().map_or(0, |table| table.profile.value_bytes_max()),
         redis_bytes_max: env.table().map_or(0, |it| KeyspaceLimits::DEFAULT.string_bytes_max(it.profile)),
         is_full: false,
-        step: StepLimits::short(env.base.view.level()),
+        step: StepLimits::short(env.base.view.level()).within(env.base.step_memory_bytes),
         has_reply_registers: env.table().is_some_and(|table| table.level >= Level::ELEVEN),
         planted: env.base.options.planted,
     }

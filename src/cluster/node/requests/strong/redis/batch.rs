@@ -33,7 +33,8 @@ impl Leader {
             batch.line_up(|key, awaited, waiter| self.waiters.ahead_of(keyspace, awaited, key, waiter, env));
         }
         let long = call.is_long.then(|| long_limits(env)).flatten();
-        let rules = &Rules { step: long.unwrap_or(rules.step), ..*rules };
+        let rules =
+            &Rules { step: long.map_or(rules.step, |long| long.within(rules.step.memory_bytes())), ..*rules };
         if long.is_some() {
             self.long_steps.take_turn(id, scope.home, env)?;
         }
