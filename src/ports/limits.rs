@@ -258,6 +258,9 @@ pub(crate) const REDIS_GATHERED_BYTES_MAX: usize = 256 << 20;
 /// The memory that a Redis command takes at its client's node for each key to which it sends a request of its own: the
 /// key's piece of the command, the request, and the answer.
 pub(crate) const REDIS_TASK_KEY_BYTES: usize = 1400;
+/// The memory that one word of a Redis command takes on its way to the handler, if its client's node is also the
+/// leader. It is decoded and encoded several times before a step can count it.
+pub(crate) const REDIS_SENT_WORD_BYTES: usize = 200;
 /// Requests for single keys that one Redis command has in flight, as FLUSHDB does.
 pub(crate) const REDIS_FAN_OUT_MAX: usize = 1000;
 /// Pages that one SCAN fetches before it answers with fewer keys than were asked for.

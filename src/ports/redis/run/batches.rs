@@ -17,7 +17,7 @@ use super::invariants::ensure;
 use super::io::{Database, JobId, Local, Replies, id_of};
 use super::lone;
 use super::scatters::{PartId, Scatters, Split};
-use crate::limits::REDIS_BATCH_WAIT_MS;
+use crate::limits::{REDIS_BATCH_WAIT_MS, REDIS_SENT_WORD_BYTES};
 use bytes::Bytes;
 use gtstore_protocol::limits::FRAME_BYTES_FREE;
 use gtstore_protocol::mutant::Mutant;
@@ -26,6 +26,7 @@ use gtstore_protocol::splitmix::SplitMix;
 use gtstore_protocol::types::{Instant, KeyspaceId, SectorId};
 use gtstore_protocol::wire::client::{DataResult, KeyResult, Rejection};
 use gtstore_values::TOO_MUCH_MEMORY;
+use gtstore_values::call::Call;
 use gtstore_values::limits::UNCOUNTED_REPLY_BYTES;
 use gtstore_values::reply::Reply;
 use gtstore_values::runs::{Commands, Draft, Progress, Run, Terms, address, decode_progress};
@@ -109,7 +110,7 @@ pub(super) struct Batches {
     /// The commands that have been answered or cannot be batched, for the runner to take.
     pub(super) ended: Vec<EndedRun>,
     pub(super) scatters: Scatters,
-    /// The memory that this node has for decoding the replies to one connection's commands.
+    /// The memory that this node has for sending one connection's commands, and for decoding their replies.
     memory_bytes: usize,
 }
 
@@ -189,7 +190,7 @@ impl Batches {
                 1 if is_too_large => self.end(submission, Some(Replies::Same(1, TOO_MUCH_MEMORY))),
                 // Only the last reply can be so large. Its command is sent again, as the first.
                 2.. if is_too_large => {
-                    self.end(submission, Some(Replies::Encoded(count.min(sent + 1) - 1, replies)))
+                    self.end(submission, Some(Replies::Encoded(count.min(sent + 1) - 1, replies)));
                 }
                 // The leader does not know the command's script, so it is sent again with its text.
                 0 if !is_barred && !replies.is_empty() => match submission.commands.spell_out() {
@@ -299,6 +300,12 @@ impl Batches {
     }
 
     fn add(&mut self, submission: Submission, cx: &mut SendContext<'_>) {
+        let lacks_memory = |call: Call| call.args.len() * REDIS_SENT_WORD_BYTES > self.memory_bytes;
+        if submission.commands.bytes() > FRAME_BYTES_FREE
+            && submission.commands.first_call().is_some_and(lacks_memory)
+        {
+            return self.end(submission, Some(Replies::Same(1, TOO_MUCH_MEMORY)));
+        }
         let first = first_run(&submission.database, &submission.commands, cx.local, cx.local.time.is_some());
         let Some(RoutedRun { route, run }) = first else { return self.end(submission, None) };
         if run.count < submission.commands.len()

@@ -246,6 +246,11 @@ fn a_command_with_more_keys_than_the_node_has_memory_for_is_refused_before_any_r
 #[test]
 fn a_read_whose_reply_only_its_leader_had_the_memory_for_is_refused() {
     let mut stage = Stage::within(Budget { bytes: 128 << 20 });
+    stage.cluster.host(1).node.note_memory(120 << 20, 0);
+    stage.submit(0, commands(&[&format!("RPUSH list{}", " x".repeat(100_000))]));
+    stage.advance();
+    assert!(stage.sent.is_empty() && stage.outcomes.pop().is_some(), "a full node sends no such command");
+    stage.cluster.host(1).node.note_memory(0, 0);
     for job in 1..=4 {
         stage.submit(0, commands(&[&format!("RPUSH list{}", " x".repeat(100_000))]));
         stage.finish(job);
