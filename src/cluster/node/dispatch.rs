@@ -329,7 +329,7 @@ impl Node {
                 read.into_iter().for_each(|(sector, tag)| replica.engine.touch((keyspace, sector), tag));
             }
             PeerRequest::CacheRoom { keyspace, room } => {
-                traffic.usage.note_room(keyspace, from, room, base.now.mono)
+                traffic.usage.note_room(keyspace, from, room, base.now.mono);
             }
             PeerRequest::FetchTable => self.send_table(requester, None),
             PeerRequest::FetchChanges { since } => self.send_table(requester, Some(since)),

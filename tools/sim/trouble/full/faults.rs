@@ -33,7 +33,7 @@ impl Run {
             match rng.below(5) {
                 // A server sets half of its reserve aside, which other programs cannot take.
                 0 | 1 => {
-                    sizes.disk_bytes = (used + rng.range(reserve / 2, reserve * 3 / 2)).max(5 * reserve / 2)
+                    sizes.disk_bytes = (used + rng.range(reserve / 2, reserve * 3 / 2)).max(5 * reserve / 2);
                 }
                 2 => sizes.disk_bytes += rng.below(reserve),
                 3 => sizes.buffer_bytes = sizes.memory_bytes / 100 * rng.range(10, 70),
@@ -92,7 +92,7 @@ impl Run {
                 world.procs[proc.0].reboot(&mut self.stage.rng);
             }
             Failure::Cut => {
-                self.stage.nodes.iter().filter(|&&it| it != proc).for_each(|&it| world.part(proc, it))
+                self.stage.nodes.iter().filter(|&&it| it != proc).for_each(|&it| world.part(proc, it));
             }
             Failure::Stall => world.pause(proc, self.stage.rng.range(500_000, 3_000_000)),
             Failure::NoSpace => {

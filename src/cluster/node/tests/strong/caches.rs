@@ -13,7 +13,7 @@ impl Cluster {
     fn evict_without_bound(&mut self) {
         let limits = KeyspaceLimits { when_full: WhenFull::Evict, ..KeyspaceLimits::DEFAULT };
         self.change_table(|table| {
-            table.edit_keyspace(KeyspaceId::FIRST_STRONG, &Edit::Limit(limits)).unwrap()
+            table.edit_keyspace(KeyspaceId::FIRST_STRONG, &Edit::Limit(limits)).unwrap();
         });
     }
 

@@ -142,7 +142,7 @@ fn a_key_is_not_evicted_for_a_ttl_that_it_is_losing_and_goes_once_it_has_one_aga
                 ..KeyspaceLimits::DEFAULT
             };
             cluster.change_table(|table| {
-                table.edit_keyspace(KeyspaceId::FIRST_STRONG, &Edit::Limit(limits)).unwrap()
+                table.edit_keyspace(KeyspaceId::FIRST_STRONG, &Edit::Limit(limits)).unwrap();
             });
             cluster.pass(100);
             cluster.hold(|_| false);

@@ -154,7 +154,7 @@ impl Agenda {
             match bytes.map(|it| Register::unseal(Bytes::copy_from_slice(it), sibling.stamp, sibling.expiry))
             {
                 Some(Ok(register)) => {
-                    Noted::of(&key, &register).into_iter().for_each(|it| self.note(it, now))
+                    Noted::of(&key, &register).into_iter().for_each(|it| self.note(it, now));
                 }
                 Some(Err(_)) | None => {
                     let reads = 1 + sibling.content.kind.value_bytes() / SURVEYED_BYTES_MAX;
