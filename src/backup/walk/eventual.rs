@@ -43,11 +43,16 @@ impl Merging {
         }
         self.after =
             pages.iter().filter_map(|page| page.last.clone()).min_by_key(|key| (tag_of(key), key.clone()));
+        let merged = merge(pages, self.after.as_ref());
+        // An owner whose clock is ahead may have sent a live value without its bytes.
+        if merged.iter().any(|(_, object)| object.lacks_value(source.cut.earliest)) {
+            source.owners.unread.keyspaces.insert(self.shard.0);
+        }
         let entry = |(key, object): (Key, Object)| {
             let values = values(&object, conflict, source.cut.earliest);
             (!values.is_empty()).then_some(Entry { keyspace: self.shard.0, key, values })
         };
-        let entries = merge(pages, self.after.as_ref()).into_iter().filter_map(entry).collect();
+        let entries = merged.into_iter().filter_map(entry).collect();
         if self.after.is_some() { Progress::More(entries) } else { Progress::Last(entries) }
     }
 

@@ -10,6 +10,7 @@ use crate::pages::{PageCache, is_head};
 use crate::prefixed::split_prefixed;
 use crate::register::Rules;
 use crate::reply::Reply;
+use crate::single_key::EMPTY_KEY;
 use bytes::Bytes;
 use gtstore_protocol::mutant::Mutant;
 
@@ -128,7 +129,9 @@ fn shed_fields(
 ) -> Result<Shed, Reply> {
     let now =
         if rules.planted.is(Mutant::ShedByLatestTime) { rules.time.latest } else { rules.time.earliest };
-    let mut view = View::new(now.0, 0, rules.unlimited().redis_bytes_max).with_page_cache(Some(page_cache));
+    // The empty key is stored under another name, and so has no pages.
+    let page_cache = (key != EMPTY_KEY).then_some(page_cache);
+    let mut view = View::new(now.0, 0, rules.unlimited().redis_bytes_max).with_page_cache(page_cache);
     view.load(key.clone(), Some(stored.clone()));
     let next_ms = view.next_field_expiry_ms(key, 0)?;
     if next_ms.is_none_or(|next_ms| next_ms > now.0) {

@@ -171,6 +171,8 @@ macro_rules! with_strong_bugs {
         AbortWhenOver,
         /// A lock that a late message has set after the commit applies its writes again.
         LockAgain,
+        /// The commit of a decided transaction is refused for memory, and its write is dropped.
+        MeterCommit,
         /// A delayed message by which a transaction gives up a lock for the moment also removes the lock that it has
         /// taken again since.
         YieldAnyLock,

@@ -116,6 +116,16 @@ fn expired_fields_leave_a_full_database() {
 }
 
 #[test]
+fn a_hash_under_the_empty_key_stays_readable_when_its_expired_fields_go() {
+    let mut stage = Stage::new(3);
+    assert_eq!(run(&mut stage, &format!("HSET  keep {}", "k".repeat(2000))), ":1");
+    run(&mut stage, &format!("HSETEX  PX {TTL_MS} FIELDS 1 brief {}", "b".repeat(2000)));
+    stage.pass(TTL_MS + SOON_MS);
+    assert!(used(&stage) < 3000, "{} bytes", used(&stage));
+    assert_eq!(run(&mut stage, "HSTRLEN  keep"), ":2000");
+}
+
+#[test]
 fn a_large_backlog_of_expired_fields_goes_without_pauses() {
     for (planted, is_gone) in [(Planted::NONE, true), (Planted::one(Mutant::ShedOnePortion), false)] {
         let mut stage = Stage::planted(3, planted);

@@ -120,3 +120,20 @@ fn an_owner_at_the_last_stage_helps_the_next_leader_to_finish_an_acknowledged_tr
     cluster.connect(&[2, 3]);
     assert_eq!(cluster.get_pair(2), ["a", "a"]);
 }
+
+#[test]
+fn a_decided_transaction_is_applied_however_little_memory_is_left_by_then() {
+    shows(Mutant::MeterCommit, ["applied"], ["dropped"], |planted| {
+        let mut cluster = Cluster::within_budget(planted);
+        let words =
+            ["SADD".into(), terms().key].into_iter().chain((0..500).map(|it| format!("m{it}").into()));
+        let add = Head::default().run_all(&[Call::parse(words.collect()).unwrap()], 1);
+        let run = cluster.run();
+        let locked = cluster.lock(1, run, &terms().key, add);
+        assert!(cluster.decide(1, run, locked));
+        cluster.host(1).node.env.base.step_memory_bytes = 1000;
+        cluster.apply(1, run, &terms().key, locked);
+        let is_applied = cluster.node(1).engine().weight(calls::SHARD).bytes > 0;
+        [if is_applied { "applied" } else { "dropped" }.to_owned()]
+    });
+}

@@ -183,6 +183,12 @@ impl Leader {
         let scope = Scope::of(job);
         let JobParts { key, work, reads, .. } = job.split();
         let sees_drafts = scope.writes || matches!(basis, Basis::Draft { .. });
+        // A commit must not be refused for memory: the transaction's other keys have changed already.
+        let is_commit = matches!(work, Work::Step(StepCall { step: Step::Unlock { .. }, .. }));
+        let rules = match is_commit && !env.is_planted(Mutant::MeterCommit) {
+            true => &Rules { step: rules.step.within(usize::MAX), ..*rules },
+            false => rules,
+        };
         let (progress, mut pages) =
             self.with_pages(scope.keyspace(), sees_drafts, reads, rules, env, |page_cache| {
                 run(work, register, holder, rules, Some(Paging { key, page_cache }))
