@@ -110,10 +110,11 @@ fn a_move_that_a_low_limit_holds_up_goes_on_once_the_limit_is_reloaded() {
     let mut client = Client::of(&cluster.nodes[0].addr());
     (0..40).for_each(|key| client.put(&format!("key{key}"), &"v".repeat(10_000)));
     cluster.add_node(&[]);
-    // The first chunk is free. At a byte a second, the next one is hours away.
-    wait_until("a part of the move", || {
+    // The first chunk is free. At a byte a second, the next one is hours away. No key arrives if the first comes before
+    // the receiver's table, so wait for the sender.
+    wait_until("the start of the move", || {
         let status = cluster.status_of(&cluster.manager.addr())?;
-        (status.moving > 0 && status.nodes.get(1)?.vitals.keys > 0).then_some(())
+        (status.moving > 0 && status.nodes.first()?.vitals.epoch == status.epoch).then_some(())
     });
     std::fs::write(&file, "").unwrap();
     cluster.nodes[0].process().signal("HUP");
