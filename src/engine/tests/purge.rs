@@ -84,3 +84,17 @@ fn a_purge_removes_the_index_file_of_a_lost_segment_and_the_draft_of_another() {
     assert_eq!(purge(&mut bench), Ok(()));
     assert_eq!(files_with(&mut bench.disk, SECRET), []);
 }
+
+#[test]
+fn no_watch_resumes_from_before_a_removal_whose_record_is_gone() {
+    let resumes = |planted| {
+        let settings = EngineSettings { planted, ..settings() };
+        let mut bench = Bench::open_with(with_forgotten_key().disk, settings);
+        assert!(bench.engine.has_traces(SHARD.0, 0));
+        assert_eq!(purge(&mut bench), Ok(()));
+        let at_once = bench.engine.has_traces(SHARD.0, 0);
+        [at_once, Bench::open_with(bench.disk, settings).engine.has_traces(SHARD.0, 0)]
+    };
+    assert_eq!(resumes(Planted::NONE), [false; 2]);
+    assert_eq!(resumes(Planted::one(Mutant::ResumePastForgotten)), [true; 2]);
+}
