@@ -67,14 +67,17 @@ fn a_key_or_field_that_nobody_reads_is_invalidated_when_it_expires() {
     let mut reader = track(Client::of(&mut cluster.nodes[0]), "ON");
     let many: String = (0..500).map(|at| format!(" field{at} 1")).collect();
     for (key, fields) in [("flat", " lasting 1"), ("paged", &many)] {
-        writer.ask(&format!("HSET {key} brief 1{fields}"));
-        assert_eq!(writer.ask(&format!("OBJECT NEXTEXPIRY {key} 0")), "-1");
-        writer.ask(&format!("HPEXPIRE {key} 1500 FIELDS 1 brief"));
-        assert_eq!(cache(&mut reader, &format!("HGET {key} brief")), r#""1""#);
-        assert_eq!(next(&mut reader), invalidation(key));
-        assert_eq!(writer.ask(&format!("HGET {key} brief")), "nil");
-        let looks = [0, 600_000].map(|past_ms| writer.ask(&format!("OBJECT NEXTEXPIRY {key} {past_ms}")));
-        assert_eq!(looks, ["-1", "0"]);
+        // The leader may remove the expired field before the last look, and the round is then repeated.
+        wait_until("an expired field that is still stored", || {
+            writer.ask(&format!("HSET {key} brief 1{fields}"));
+            assert_eq!(writer.ask(&format!("OBJECT NEXTEXPIRY {key} 0")), "-1");
+            writer.ask(&format!("HPEXPIRE {key} 1500 FIELDS 1 brief"));
+            assert_eq!(cache(&mut reader, &format!("HGET {key} brief")), r#""1""#);
+            assert_eq!(next(&mut reader), invalidation(key));
+            assert_eq!(writer.ask(&format!("HGET {key} brief")), "nil");
+            assert_eq!(writer.ask(&format!("OBJECT NEXTEXPIRY {key} 0")), "-1");
+            (writer.ask(&format!("OBJECT NEXTEXPIRY {key} 600000")) == "0").then_some(())
+        });
     }
     writer.ask("SET session 1 PX 1500");
     assert_eq!(cache(&mut reader, "GET session"), r#""1""#);
