@@ -10,7 +10,7 @@ pub struct Budget {
 }
 
 /// How close a node is to its memory budget, or to the end of its disk (`docs/design/space.md`). Each stage includes
-/// the measures of the stages before it. Reads, pops and deletes go on in all of them.
+/// the measures of the stages before it. Reads, pops and deletes of the keys that the node holds go on in all.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Pressure {
     /// There is room for everything.

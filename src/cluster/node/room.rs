@@ -1,4 +1,4 @@
-//! Adds what this node knows of a keyspace and of its other owners to the figures by which a write is admitted.
+//! Adds what this node knows of a shard's other owners, and of evictions, to the figures by which a write is admitted.
 
 use crate::env::Env;
 use crate::space::{Figures, Shortage, Verdict, Write};

@@ -20,7 +20,7 @@ pub(super) struct Rooms {
     look_at: Instant,
     /// For each cache of which this node owns shards: their sectors.
     pub(super) owned: BTreeMap<KeyspaceId, Vec<SectorId>>,
-    /// The last report for each cache that has little room.
+    /// The last report for each cache that has had little room.
     told: BTreeMap<KeyspaceId, CacheRoom>,
     crowded_since: Option<Instant>,
     /// The disk's largest capacity in the last period and in the present one, and when the present one ends.
@@ -40,7 +40,7 @@ struct Part {
 }
 
 impl Rooms {
-    /// Reports the rooms that have changed much, and all small ones if that `is_due`.
+    /// Reports the rooms that have changed much. If a report `is_due`, also those of caches that are half full.
     pub(super) fn tell(&mut self, is_due: bool, env: &mut Env) {
         if !is_due && (self.owned.is_empty() || env.now() < self.look_at) {
             return;
@@ -66,7 +66,7 @@ impl Rooms {
         }
     }
 
-    /// When to look again even if no input comes. While puts wait, none may.
+    /// When to measure again. It needs a timer while puts wait, because no input may come then.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.crowded_since
             .filter(|&since| self.look_at < since.after_ms(CROWDED_MS_MAX))
@@ -111,7 +111,7 @@ impl Rooms {
         (*present).max(*last)
     }
 
-    /// Whether this node may have puts wait, or has done so for too long.
+    /// Whether puts are to wait for this node: it is crowded, and has not been so for [`CROWDED_MS_MAX`] yet.
     fn may_hold_puts(&mut self, is_crowded: bool, now: Instant) -> bool {
         self.crowded_since = is_crowded.then(|| self.crowded_since.unwrap_or(now));
         self.crowded_since.is_some_and(|since| now < since.after_ms(CROWDED_MS_MAX))
