@@ -396,7 +396,10 @@ impl Node {
                 self.env.peers.told_of(node, from, ms_ago);
                 self.notice_news_of(node);
             }
-            ClusterReply::Gossip { rumors } => self.hear_rumors(&rumors),
+            ClusterReply::Gossip { rumors } => {
+                self.hear_rumors(&rumors);
+                self.note_informed(from, &rumors);
+            }
             ClusterReply::Time { asked, wall } => {
                 self.env.peers.note_clock(from, asked, wall, self.env.now());
             }

@@ -409,8 +409,8 @@ pub(crate) const FRAME_BYTES_FULL: usize = 2 << 20;
 /// How long a node that is told to stop waits for its Redis port to settle its loans, in milliseconds. That is the
 /// time for which a delivered loan is kept, and some for its release.
 pub(crate) const STOP_FOR_OWN_LOANS_MS: u64 = 2000;
-/// How long such a node waits while its copies have loans of other nodes, in milliseconds. Busy workers always have
-/// some, so this is only long enough for a node that stops at the same moment.
+/// How long such a node waits while its copies have loans of other nodes, or a peer has not heard of the stop, in
+/// milliseconds. Busy workers always have loans, so this is only long enough for a node that stops at the same moment.
 pub(crate) const STOP_FOR_OTHER_LOANS_MS: u64 = 1500;
 /// Most bytes that one request on several keys may change in a single proposal. A larger one runs as a transaction with
 /// locks. A limit on values of over 16 MiB raises it by as much.

@@ -1,13 +1,14 @@
 //! What a node does for loans (`docs/design/loans.md`): it tells the Redis port of those in its own copies and of its
-//! peers' failures, and puts off its stop until they are settled.
+//! peers' failures, and puts off its stop until they are settled and its peers know of the stop.
 
 use super::Node;
 use crate::limits::{STOP_FOR_OTHER_LOANS_MS, STOP_FOR_OWN_LOANS_MS};
 use crate::replica::ballot_of;
 use gtstore_engine::LoanName;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::Level;
-use gtstore_protocol::types::{Ballot, Instant};
+use gtstore_protocol::ring::{Level, MemberState};
+use gtstore_protocol::types::{Ballot, Instant, NodeId};
+use gtstore_protocol::wire::peer::Heartbeat;
 
 /// The time between the wish to stop and the stop. A stopping node serves no request, so it could settle no loan.
 #[derive(Debug, Default)]
@@ -16,6 +17,8 @@ pub(super) struct WindingDown {
     since: Option<Instant>,
     /// Whether the peers have been told of the stop.
     pub(super) is_announced: bool,
+    /// The peers that have not answered that. A process that ends can lose the bytes that it has not delivered yet.
+    uninformed: Vec<NodeId>,
     /// Whether some strong shard will have no majority once the peers that have announced their stop are gone.
     loses_majority: bool,
     /// Whether the Redis port has loans to settle.
@@ -66,7 +69,7 @@ impl Node {
         self.winding.since.is_some()
     }
 
-    /// Stops the node as soon as loans allow.
+    /// Stops the node as soon as loans allow, and its peers know of the stop.
     pub(super) fn stop(&mut self) {
         self.env.base.is_stopping |= self.env.is_planted(Mutant::StopWithLoans);
         self.winding.since.get_or_insert(self.env.now());
@@ -74,8 +77,21 @@ impl Node {
             self.winding.is_announced = true;
             let heartbeat = self.heartbeat();
             self.env.peers.announce(heartbeat, &mut self.env.base);
+            // The others no longer watch a node that has left the cluster.
+            let is_watched = self.env.base.view.member_state() != Some(MemberState::Left);
+            if is_watched && !self.env.is_planted(Mutant::StopUnheard) {
+                self.winding.uninformed.extend(self.env.peers.linked());
+            }
         }
         self.wind_down();
+    }
+
+    /// Takes a peer's answer to gossip as its answer to the announcement of the stop, unless it shows that the peer
+    /// still has an earlier heartbeat of this node.
+    pub(super) fn note_informed(&mut self, peer: NodeId, rumors: &[(NodeId, Heartbeat)]) {
+        if rumors.iter().all(|(node, heartbeat)| *node != self.env.me() || heartbeat.will_stop) {
+            self.winding.uninformed.retain(|&it| it != peer);
+        }
     }
 
     /// Begins the stop that was put off, if its time has come. The node waits briefly for the loans of other nodes too,
@@ -86,7 +102,8 @@ impl Node {
         }
         let Some(deadline) = self.winding.deadline() else { return };
         let has_loans = self.winding.is_lending || self.loans(None).next().is_some();
-        if self.env.base.is_stopping || !has_loans || self.env.now() >= deadline {
+        let waits = has_loans || self.winding.uninformed.iter().any(|&peer| self.env.reaches(peer));
+        if self.env.base.is_stopping || !waits || self.env.now() >= deadline {
             (self.env.base.is_stopping, self.winding.since) = (true, None);
         }
     }

@@ -137,6 +137,8 @@ macro_rules! with_feature_bugs {
         FlushPastLoans,
         /// A node stops without settling its loans.
         StopWithLoans,
+        /// A node stops before its peers have heard its announcement of the stop.
+        StopUnheard,
         /// A pipelined MULTI joins the commands around it although its client watches keys, and so loses its guards.
         GatherWatchedMulti,
         /// A pipelined PUBLISH is sent before the commands ahead of it are answered.

@@ -140,15 +140,30 @@ fn a_worker_that_closes_when_another_node_has_failed_gets_its_job_again() {
 
 #[test]
 fn a_client_that_leaves_when_another_node_has_stopped_in_order_keeps_its_element() {
+    check(Mutant::StopUnheard, "*4 b c d e", |stage| {
+        let client = stage.redis(1, REDIS_PORT);
+        stage.pass(1000);
+        // The announcement is slow, and is lost if node 2 ends before it has arrived.
+        stage.cluster.hold(|message| matches!(message, (_, 2, _)));
+        stage.cluster.tell(2, Input::Stop);
+        stage.pass(STEP_MS);
+        if !stage.cluster.node(2).is_stopping() {
+            stage.cluster.hold(|_| false);
+        }
+        assert!(stage.cluster.node(2).is_stopping());
+        stage.cluster.kill(2);
+        assert_eq!(stage.ask(client, "LPOP q"), "a");
+        stage.hang_up(client, false);
+    });
+}
+
+#[test]
+fn a_peer_that_hangs_does_not_keep_a_node_from_stopping() {
     let mut stage = queue(Planted::NONE);
-    let client = stage.redis(1, REDIS_PORT);
-    stage.pass(1000);
+    stage.cluster.pause(3);
     stage.cluster.tell(2, Input::Stop);
-    stage.pass(STEP_MS);
-    stage.cluster.kill(2);
-    assert_eq!(stage.ask(client, "LPOP q"), "a");
-    stage.hang_up(client, false);
-    assert_eq!(list_at_last(&mut stage), "*4 b c d e");
+    stage.pass(1500 + STEP_MS);
+    assert!(stage.cluster.node(2).is_stopping());
 }
 
 #[test]
