@@ -3,7 +3,7 @@
 use super::random_bits;
 use crate::exit::{Exit, Failure};
 use crate::terminal;
-use gtstore_access::PasswordHash;
+use gtstore_access::{HashMemory, PasswordHash};
 use gtstore_admin::access::check_password;
 use gtstore_protocol::limits::access::PASSWORD_COST;
 use gtstore_protocol::secret::Secret;
@@ -47,7 +47,12 @@ pub(super) fn new_hash(source: PasswordSource, prompt: &str) -> Result<Option<Pa
 }
 
 pub(crate) fn hash(password: &Secret) -> Result<PasswordHash, Failure> {
-    let hash = PasswordHash::new(password, random_bits()?, PASSWORD_COST);
+    hash_in(password, &mut HashMemory::default())
+}
+
+/// Like [`hash`], in memory that is used again.
+pub(crate) fn hash_in(password: &Secret, memory: &mut HashMemory) -> Result<PasswordHash, Failure> {
+    let hash = PasswordHash::new_in(password, random_bits()?, PASSWORD_COST, memory);
     hash.ok_or_else(|| Failure::error("the password cannot be hashed"))
 }
 

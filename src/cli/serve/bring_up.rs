@@ -123,7 +123,7 @@ impl BringUp {
         }
         let store = &mut open(&seeds, &machine.key.admin().map_err(Wait::ForItself)?)?;
         let regrouped = self.regroup(store, &group, &troubles);
-        if let Some(logins) = &self.logins {
+        if let Some(logins) = &mut self.logins {
             logins.apply(store)?;
             self.logins = None;
         }

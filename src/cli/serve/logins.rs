@@ -22,6 +22,9 @@ pub(super) struct Logins {
     redis_password: Option<Secret>,
     monitor_token: Option<Secret>,
     allows_plain: Option<bool>,
+    /// All hashes share this block. glibc returns only the first of this size to the system, and the node's budget has
+    /// no room for others.
+    memory: HashMemory,
 }
 
 impl Logins {
@@ -50,11 +53,12 @@ impl Logins {
             redis_password: settings.redis_password_file.as_deref().map(password).transpose()?,
             monitor_token: settings.monitor_token_file.as_deref().map(token).transpose()?,
             allows_plain: settings.allows_plain,
+            memory: HashMemory::default(),
         })
     }
 
     /// Makes the cluster's logins agree with the settings.
-    pub(super) fn apply(&self, store: &mut Store) -> CommandResult {
+    pub(super) fn apply(&mut self, store: &mut Store) -> CommandResult {
         if let Some(allows_plain) = self.allows_plain
             && standing(store)?.mode == (Mode::Closed { allows_plain: !allows_plain })
         {
@@ -71,18 +75,24 @@ impl Logins {
         else {
             return Err(unexpected());
         };
-        self.redis_password.iter().try_for_each(|password| set_password(store, &present, password))?;
+        if let Some(password) = &self.redis_password {
+            set_password(store, &present, password, &mut self.memory)?;
+        }
         self.monitor_token.iter().try_for_each(|token| set_token(store, &present, token))
     }
 }
 
-fn set_password(store: &mut Store, present: &admin::Logins, secret: &Secret) -> CommandResult {
+fn set_password(
+    store: &mut Store,
+    present: &admin::Logins,
+    secret: &Secret,
+    memory: &mut HashMemory,
+) -> CommandResult {
     let user = present.users.iter().find(|user| user.name == redis_password::USER);
-    if user.and_then(|user| user.password).is_some_and(|hash| hash.verify(secret, &mut HashMemory::default()))
-    {
+    if user.and_then(|user| user.password).is_some_and(|hash| hash.verify(secret, memory)) {
         return Ok(());
     }
-    change(store, redis_password::change_for(password::hash(secret)?, user.is_some())?)?;
+    change(store, redis_password::change_for(password::hash_in(secret, memory)?, user.is_some())?)?;
     log::info!("has set the password for Redis clients");
     Ok(())
 }

@@ -150,3 +150,15 @@ fn what_cannot_work_is_refused_with_its_remedy_before_anything_is_written() {
     machines.start(1, &[]).logged.after("listening on");
     assert!(matches!(refusal(&machines, &[]), (1, text) if text.contains("another 'gtstore serve' runs")));
 }
+
+#[test]
+fn the_command_keeps_none_of_the_memory_that_a_new_password_is_hashed_in() {
+    let mut machines = one(&[]);
+    machines.stop(1);
+    fs::write(machines.path("password"), "another-password").unwrap();
+    machines.start_all(&[1]);
+    let status = fs::read_to_string(format!("/proc/{}/status", machines.get(1).pid())).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
+    let resident_kib: u32 = line.trim_end_matches("kB").trim().parse().unwrap();
+    assert!(resident_kib < 16 * 1024, "{resident_kib} KiB, and a hash takes 19 MiB");
+}
