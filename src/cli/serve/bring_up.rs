@@ -75,6 +75,14 @@ impl BringUp {
                 place.host,
                 listed(&self.machine.peers)
             );
+            if self.machine.table(Server::Manager).is_some() {
+                log::warn!(
+                    "this machine was a peer, but its manager is not started now. If its name or address has changed, \
+                     restart it with {} in place of the old one in --peers, and run 'gtstore cluster managers' with \
+                     that list",
+                    place.host
+                );
+            }
         }
         let (mut teller, mut pause) =
             (Teller::new(self.machine.table(Server::Node).is_some()), SURVEY_PAUSE.0);

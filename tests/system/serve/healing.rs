@@ -154,3 +154,25 @@ fn one_command_retires_a_lost_machine() {
     });
     assert_eq!(machines.redis(4).ask("GET greeting"), r#""hello""#);
 }
+
+#[test]
+fn a_peer_with_a_new_address_is_told_how_to_get_its_manager_back() {
+    let mut machines = Machines::three();
+    assert_eq!(machines.redis(3).ask("SET greeting hello"), "OK");
+    machines.stop(3);
+    std::fs::rename(machines.data_dir(3), machines.data_dir(4)).unwrap();
+    machines.start_all(&[4]);
+    machines.await_log(4, &format!("restart it with {} in place of the old one", machines.host(4)));
+
+    machines.stop(4);
+    machines.peers = vec![1, 2, 4];
+    machines.start_all(&[4]);
+    let managers = format!("cluster managers {}", machines.addrs(&[1, 2, 4]).replace(',', " "));
+    wait_until(&managers, || machines.gtstore(&managers).status.success().then_some(()));
+    machines.await_healthy(3);
+    machines.kill(&[1]);
+    wait_until("a change by the moved manager's vote", || {
+        machines.gtstore("keyspace create later").status.success().then_some(())
+    });
+    assert_eq!(machines.redis(4).ask("GET greeting"), r#""hello""#);
+}
