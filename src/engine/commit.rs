@@ -88,8 +88,8 @@ impl Engine {
         Some(self.name_segments())
     }
 
-    /// The turn's records as one disk request, if there are any.
-    pub fn take_batch(&mut self) -> Option<DiskRequest> {
+    /// The turn's records, as one disk request for each segment.
+    pub fn take_batch(&mut self) -> impl Iterator<Item = DiskRequest> + use<> {
         self.log.take_batch()
     }
 

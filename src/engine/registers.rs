@@ -117,6 +117,7 @@ impl Engine {
         durability: Durability,
         takes: impl Fn(SectorId, Ballot, &Votes) -> bool,
     ) -> Option<Ticket> {
+        self.log.keeps_batch = staged.is_some_and(|staged| self.committable.has(staged));
         let mut next = staged.filter(|&staged| self.begin_commit(staged)).map(|staged| staged.start);
         let mut registers = frame.entries().filter_map(|Entry { sector, ballot, key, envelope }| {
             let (envelope, key) = (envelope?, HashedKey::new((frame.keyspace, sector), key));
@@ -141,12 +142,14 @@ impl Engine {
             group.clear();
         }
         self.commit(committed, durability);
+        self.log.keeps_batch = false;
         staged.into_iter().for_each(|staged| self.unstage(staged));
         has_changed.then(|| self.log.last_record())
     }
 
-    /// Whether a commit of these records can follow in this turn. It begins the turn's batch, because only a batch's
-    /// first record can open a new segment. That would leave the records uncommittable, so they are checked again.
+    /// Whether a commit of these records can follow in this turn. It begins the turn's batch, because a batch that is
+    /// kept opens a new segment only with its first record. That would leave the records uncommittable, so they are
+    /// checked again.
     fn begin_commit(&mut self, staged: Staged) -> bool {
         if self.committable.has(staged) {
             self.append_with(false, |_, _| 0);

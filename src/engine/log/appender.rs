@@ -1,5 +1,8 @@
 //! Buffers the records appended in one iteration (turn) of the event loop, assigns their log positions, and tracks
 //! which disk requests are written and synced.
+//!
+//! A turn's records are one batch, unless they fill a segment. The rest then goes to the next segment, in another
+//! batch. A segment of any size could have more live bytes than a full disk has space to rewrite.
 
 use super::record::{Record, write_record};
 use crate::limits::WAITING_BYTES_MAX;
@@ -7,6 +10,7 @@ use crate::settings::Settings;
 use crate::{DiskEvent, DiskRequest, FileName, Location, Ticket};
 use bytes::Bytes;
 use gtstore_protocol::limits::{LOOP_WRITE_BYTES_MAX, WAITING_REQUESTS_MAX};
+use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::wire::codec::Writer;
 use std::collections::VecDeque;
@@ -15,6 +19,10 @@ use std::collections::VecDeque;
 #[derive(Debug)]
 pub(crate) struct Appender {
     batch: Writer,
+    /// The earlier batches of this turn, each of which has filled its segment.
+    filled: Vec<DiskRequest>,
+    /// Whether the batch must go on even if it fills its segment.
+    pub(crate) keeps_batch: bool,
     /// The previous batch. Its buffer is reused once the disk is done with it, because fresh memory costs page faults.
     previous: Bytes,
     /// Whether something in the batch waits to be synced.
@@ -46,6 +54,7 @@ pub(crate) struct Appender {
     /// The limit on the bytes of records that wait to be written. Beyond it, the node refuses writes until the disk has
     /// caught up.
     pub(crate) waiting_bytes_max: u64,
+    planted: Planted,
 }
 
 /// The result of appending a record.
@@ -62,6 +71,8 @@ impl Appender {
     pub(crate) fn new((position, segment): (u64, u64), settings: Settings) -> Self {
         Self {
             batch: Writer::default(),
+            filled: Vec::new(),
+            keeps_batch: false,
             previous: Bytes::new(),
             batch_sync: false,
             batch_position: position,
@@ -80,6 +91,7 @@ impl Appender {
             naming: VecDeque::new(),
             written_position: position,
             watermark: position,
+            planted: settings.planted,
         }
     }
 
@@ -90,6 +102,9 @@ impl Appender {
         write: impl FnOnce(&mut Writer, u64) -> u64,
     ) -> Appended {
         let mut began = None;
+        if self.next_position - self.segment >= self.segment_bytes {
+            self.end_filled_batch();
+        }
         if self.batch.is_empty() {
             self.batch = Writer::reusing(std::mem::take(&mut self.previous));
             let length = self.next_position - self.segment;
@@ -107,6 +122,18 @@ impl Appender {
         self.batch_sync |= sync;
         let location = Location { position, bytes: u32::try_from(bytes).unwrap_or(u32::MAX) };
         Appended { location, began }
+    }
+
+    /// Ends a batch that has filled its segment.
+    #[cold]
+    fn end_filled_batch(&mut self) {
+        if self.keeps_batch || self.planted.is(Mutant::OverfillSegment) {
+            return;
+        }
+        // A caller may wait for the turn's last record, because an earlier one has asked for a sync.
+        let (sync, request) = (self.batch_sync, self.end_batch());
+        self.filled.extend(request);
+        self.batch_sync = sync;
     }
 
     /// The length at which the open segment is sealed. It varies by node because opening a segment stalls writes
@@ -165,8 +192,12 @@ impl Appender {
         self.unsynced.front().map(|&(ticket, _)| ticket)
     }
 
-    /// The turn's records as one disk request, if there are any.
-    pub(crate) fn take_batch(&mut self) -> Option<DiskRequest> {
+    /// The turn's records, as one disk request for each segment.
+    pub(crate) fn take_batch(&mut self) -> impl Iterator<Item = DiskRequest> + use<> {
+        std::mem::take(&mut self.filled).into_iter().chain(self.end_batch())
+    }
+
+    fn end_batch(&mut self) -> Option<DiskRequest> {
         if self.batch.is_empty() {
             return None;
         }

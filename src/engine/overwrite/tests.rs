@@ -70,7 +70,7 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability, reuses_
         assert_eq!((merged.ticket, merged.changed), (expected.ticket, expected.changed));
 
         let [found, expected] = [&mut fast, &mut general].map(|engine| {
-            let requests: Vec<_> = engine.take_batch().into_iter().chain(engine.take_requests()).collect();
+            let requests: Vec<_> = engine.take_batch().chain(engine.take_requests()).collect();
             engine.on_disk(DiskEvent::Synced(engine.last_request()));
             engine.index.shrink(engine.log.written_position());
             let compared = |sibling: &Sibling<Stored>| Stored {

@@ -120,3 +120,24 @@ fn a_small_segment_is_compacted_while_the_one_with_the_most_garbage_does_not_fit
     });
     assert_eq!(freed_bytes.map(|bytes| bytes > VALUE_BYTES as u64 / 2), [true, false], "{freed_bytes:?}");
 }
+
+#[test]
+fn the_space_that_is_kept_for_compaction_is_enough_for_what_one_turn_has_written() {
+    let freed_values = [Planted::NONE, Planted::one(Mutant::OverfillSegment)].map(|planted| {
+        let mut bench = bench_with_free(u64::MAX, planted);
+        for seq in 1..=44 {
+            bench.merge(SHARD, &seq.to_string(), seq, value(VALUE_BYTES));
+        }
+        bench.turn();
+        for seq in (1..=44).step_by(4) {
+            bench.merge(SHARD, &seq.to_string(), 100 + seq, value(1));
+        }
+        let before = bench.engine.log_bytes().0;
+        for _ in 0..200 {
+            bench.engine.on_disk(DiskEvent::Free(5 << 18));
+            bench.turn();
+        }
+        before.saturating_sub(bench.engine.log_bytes().0).div_ceil(VALUE_BYTES as u64)
+    });
+    assert!(freed_values[0] >= 11 && freed_values[1] <= 1, "{freed_values:?}");
+}

@@ -248,9 +248,10 @@ fn removing_every_key_takes_little_more_memory_at_any_time_and_gives_it_back() {
 fn a_start_loads_no_key_of_a_dropped_shard_although_compaction_has_moved_the_drop() {
     let settings = EngineSettings { segment_bytes: 1 << 20, ..roomy_settings() };
     let mut bench = Bench::open_with(SimDisk::default(), settings);
-    (1..=10_000).for_each(|number| bench.store(number, None, Durability::Sync));
     // This value stays live, so that compaction does not remove the first segment.
     bench.write(OTHER, &key(1), 1, value(500_000));
+    (1..=10_000).for_each(|number| bench.store(number, None, Durability::Sync));
+    bench.turn();
     bench.engine.drop_shelf(SHARD);
     let drop_at = |bench: &Bench| bench.engine.shelf_records.get(&SHARD).unwrap().1.position;
     let first = drop_at(&bench);

@@ -99,7 +99,7 @@ impl Bench {
         self.now_us += 100_000;
         self.engine.work(Now { mono: Instant(self.now_us), wall: self.wall });
         let batch = self.engine.take_batch();
-        for request in batch.into_iter().chain(self.engine.take_requests().collect::<Vec<_>>()) {
+        for request in batch.chain(self.engine.take_requests().collect::<Vec<_>>()) {
             self.writer.write(&mut self.disk, &request).unwrap();
         }
         for request in self.engine.take_reads().collect::<Vec<_>>() {
@@ -177,7 +177,7 @@ fn what_begins_a_segment_counts_once_a_manifest_names_the_segment_and_one_does_f
         let key = Key::from(format!("key{seq}"));
         let ticket = bench.engine.merge(SHARD, &key, &object, Durability::Sync).ticket;
         let batch = bench.engine.take_batch();
-        for request in batch.into_iter().chain(bench.engine.take_requests().collect::<Vec<_>>()) {
+        for request in batch.chain(bench.engine.take_requests().collect::<Vec<_>>()) {
             let is_manifest = matches!(request, DiskRequest::Replace { file: FileName::Manifest, .. });
             manifests += usize::from(is_manifest);
             assert!(!is_manifest || !bench.engine.is_durable(ticket, Durability::Os));

@@ -105,3 +105,12 @@ fn a_commit_that_is_cut_off_a_sealed_segment_is_damage_to_the_shards_of_its_reco
     bench.disk.truncate(FileName::Segment(0), SEGMENT_HEADER_BYTES as u64 + staged.end).unwrap();
     assert!(Bench::open(bench.disk).engine.is_quarantined(STRONG));
 }
+
+#[test]
+fn a_commit_stays_in_the_segment_of_its_records_although_its_turn_has_filled_that() {
+    let mut bench = bench();
+    let staged = bench.stage();
+    bench.merge(SHARD, "large", 1, value(20_000));
+    assert!(bench.commit(staged) < 100);
+    assert!(!bench.engine.is_sealed_in(staged));
+}

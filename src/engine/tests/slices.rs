@@ -36,7 +36,7 @@ fn the_forgotten_keys_of_a_dropped_shard_are_freed_a_slice_in_each_turn() {
         assert!(bench.engine.log_bytes().1 < live);
     }
     bench.write(OTHER, "later", 1, value(1));
-    bench.turns(20);
+    bench.turns(200);
     assert!(bench.engine.log_bytes().0 < 2000, "{:?}", bench.engine.figures());
     assert_eq!(keys(&Bench::open(bench.disk).engine, SHARD).len(), 0);
 }

@@ -42,6 +42,8 @@ macro_rules! with_feature_bugs {
         KeepFreedBytes,
         /// Compaction waits for space for the segment with the most garbage, although smaller ones would fit.
         AwaitLargeVictim,
+        /// All records of a turn go to one segment, which a nearly full disk then has no space to compact.
+        OverfillSegment,
         /// A leader proposes a pop that does not fit on its disk. Its own vote refuses it, which ends its term.
         ProposeBeyondDisk,
         /// Other writes and compaction take the space that a held frame needs for its merge.
