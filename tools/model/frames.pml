@@ -133,6 +133,8 @@ inline vote_in(o, frame, k, under) {
     agreed = 0; vote_in(o, frame, 0, ballots[at(frame, 0)]); vote_in(o, frame, 1, ballots[at(frame, 1)])
 #define vote_for(n, o, frame) agreed = 0; vote_in(o, frame, 0, last[at(n, 0)]); vote_in(o, frame, 1, last[at(n, 1)])
 
+#define is_earlier(old, new, k) (!has(shards(new), k) || term_of(ballots[at(old, k)]) < term_of(ballots[at(new, k)]))
+
 // It stores a frame's registers in the shards in which it has agreed.
 inline merge(o, frame) {
     for (j : 0 .. 1) {
@@ -147,6 +149,19 @@ inline merge(o, frame) {
 inline hold(o, frame) {
     if :: agreed != 0 -> add(held[o], frame) :: else fi;
     if :: planted(merge_at_hold) -> merge(o, frame) :: else fi
+}
+
+// An adopted frame takes the place of its original, whatever the earlier ballots of that were.
+inline adopt(o, frame) {
+    hold(o, frame);
+    for (j : 0 .. FRAMES - 1) {
+        if
+        :: agreed != 0 && j < frames && write_of[j] == write_of[frame] && is_earlier(j, frame, 0) &&
+           is_earlier(j, frame, 1) -> remove(held[o], j)
+        :: else
+        fi
+    };
+    skip
 }
 
 inline release(frame) {
@@ -365,7 +380,7 @@ inline first_of(set) {
     skip
 }
 
-// A round of a settlement on frame `g`. `action` is `hold` or `merge`. `carried` gets the shards with a majority.
+// A round of a settlement on frame `g`. `action` is `adopt` or `merge`. `carried` gets the shards with a majority.
 #define settle_round(action) \
     carried = 0; vote_for(n, n, g); action(n, g); \
     is_sent = (agreed == shards(g)); \
@@ -389,8 +404,7 @@ proctype settle(byte n; byte reached) {
         first_of(found[n]); remove(found[n], f);
         new_frame(n, write_of[f], shards(f));
         printf("node %d adopts frame %d, and reaches the set %d\n", n, f, reached);
-        settle_round(hold);
-        if :: has(held[n], g) -> remove(held[n], f) :: else fi;
+        settle_round(adopt);
         if
         :: carried == shards(g) -> commit(write_of[g]); add(chosen[n], g)
         :: else ->

@@ -60,6 +60,14 @@ macro_rules! with_feature_bugs {
         RewriteWithoutRoom,
         /// A leader keeps its frame that the other owners had no room for. No later term can finish it, or serve a key.
         KeepRefusedFrame,
+        /// An owner logs a frame that it holds again for each leader that adopts it, and needs the space for that.
+        LogAdoptedAgain,
+        /// An owner that logs an adopted frame keeps the original too, so each failed recovery leaves another copy.
+        KeepAdoptedOriginal,
+        /// An owner gives a frame that it holds the ballots of its adoption in memory alone.
+        RenewInMemory,
+        /// An owner needs space for a chosen frame whose registers it has stored already.
+        ChargeStoredFrame,
         /// Dead keys are removed whatever is free, and the records of their removal fill the disk.
         ReapWithoutRoom,
         /// An owner that has had no room for some keys leads although another has them.

@@ -4,10 +4,14 @@
 //! next to nothing. The shelf then has only a *summary*. A frame is on the shelf whole, in chunks that fit a record, if
 //! it is large or adopted, if it outlives the log's open segment, and in a cluster below level 11.
 //!
+//! From level 12 on, a frame that is held already stays in its slot when a new leader adopts it. The slot gets a
+//! *renewal*, which has the new epoch and ballots as a frame with one empty key for each sector.
+//!
 //! ```text
 //!           key                      stamp                 value
 //! summary   | slot u32 |             0                     | staged range | reads come first u8 | frame of the reads |
 //! chunk     | slot u32 | chunk u8 |  the frame's length    its bytes from chunk * CHUNK_BYTES on
+//! renewal   | slot u32 | 0 u16 |     0                     frame of the ballots
 //! ```
 //! Slots are used again, because the log remembers each key that it was told to forget.
 
@@ -20,7 +24,7 @@ use gtstore_protocol::types::{Ballot, Key, KeyspaceId, SectorId, Shard, Stamp};
 use gtstore_protocol::version::{Content, Few, Object, Sibling};
 use gtstore_protocol::wire::codec::{Reader, Writer};
 use gtstore_protocol::wire::field::Field;
-use gtstore_protocol::wire::peer::{Frame, FrameWriter};
+use gtstore_protocol::wire::peer::{Entry, Frame, FrameWriter};
 use std::collections::BTreeMap;
 
 /// The pseudo-shard in which the engine stores held frames (logged multi-key proposals). No keyspace and no hints use
@@ -39,9 +43,11 @@ pub(super) struct Logged {
     pub(super) slot: u32,
     /// The records of its registers; `None` if the frame is on the shelf whole.
     pub(super) staged: Option<Staged>,
+    /// Whether the slot has a renewal, whose ballots replace those of the other records.
+    pub(super) is_renewed: bool,
 }
 
-/// A summary or a chunk, as it is read from the log.
+/// A summary, a chunk or a renewal, as it is read from the log.
 struct Piece {
     name: Key,
     stamp: Stamp,
@@ -59,21 +65,46 @@ pub(super) fn write(
     let is_staged = stages && frame.bytes().len() <= STAGED_BYTES_MAX;
     let staged = is_staged.then(|| engine.stage(frame, durability)).flatten();
     let ticket = match staged {
-        Some(staged) => put(&slot.to_be_bytes(), Stamp(0), &summary(frame, staged), durability, engine),
+        Some(staged) => {
+            put((&slot.to_be_bytes(), VERSION), Stamp(0), &summary(frame, staged), durability, engine)
+        }
         None => write_chunks(frame, slot, durability, engine),
     };
-    (Logged { slot, staged }, ticket)
+    (Logged { slot, staged, is_renewed: false }, ticket)
+}
+
+/// Logs the ballots under which a new leader has adopted the frame of a slot. Returns the disk request that makes them
+/// durable, too.
+pub(super) fn renew(
+    adopted: &Frame,
+    logged: Logged,
+    durability: Durability,
+    engine: &mut Engine,
+) -> (Logged, Ticket) {
+    let mut ballots = FrameWriter::new(adopted.keyspace, adopted.epoch, 0);
+    for (sector, ballot) in adopted.ballots() {
+        ballots.add(Entry { sector, ballot, key: &[], envelope: None });
+    }
+    // The staged records have the old ballots, so they must not be committed.
+    logged.staged.into_iter().for_each(|staged| engine.unstage(staged));
+    // The rising version replaces an earlier renewal in one step. A crash after its removal would lose a vote.
+    let (name, version) = (renewal_name(logged.slot), adopted.id().ballot);
+    let ticket = put((&name, version), Stamp(0), ballots.finish().bytes(), durability, engine);
+    (Logged { is_renewed: true, ..logged }, ticket)
 }
 
 /// Logs a staged frame whole. The summary goes last, so that a crash leaves one of the two forms.
 pub(super) fn write_again(frame: &Frame, logged: Logged, engine: &mut Engine) -> Logged {
     write_chunks(frame, logged.slot, Durability::Os, engine);
     forget(frame, logged, engine);
-    Logged { staged: None, ..logged }
+    Logged { slot: logged.slot, staged: None, is_renewed: false }
 }
 
 /// Removes a frame from its slot.
-pub(super) fn forget(frame: &Frame, Logged { slot, staged }: Logged, engine: &mut Engine) {
+pub(super) fn forget(frame: &Frame, Logged { slot, staged, is_renewed }: Logged, engine: &mut Engine) {
+    if is_renewed {
+        remove(&renewal_name(slot), engine);
+    }
     if let Some(staged) = staged {
         engine.unstage(staged);
         return remove(&slot.to_be_bytes(), engine);
@@ -97,17 +128,24 @@ pub(super) fn read_all(engine: &mut Engine, storage: &mut impl Storage) -> (Vec<
     for (slot, mut chunks) in slots {
         chunks.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         let summary = chunks.extract_if(.., |piece| piece.name[..] == slot.to_be_bytes()).next();
-        if let Some(frame) = join(&chunks) {
-            frames.push((frame, Logged { slot, staged: None }));
+        let renewal = chunks.extract_if(.., |piece| piece.name[..] == renewal_name(slot)).next();
+        let found = if let Some(frame) = join(&chunks) {
             unneeded.extend(summary);
-            continue;
-        }
-        unneeded.append(&mut chunks);
-        if let Some(summary) = summary {
-            let found = restore(summary.bytes, engine, storage);
-            are_lost |= found.is_none();
-            frames.extend(found.map(|(frame, staged)| (frame, Logged { slot, staged: Some(staged) })));
-        }
+            Some((frame, None))
+        } else {
+            unneeded.append(&mut chunks);
+            let Some(summary) = summary else {
+                unneeded.extend(renewal);
+                continue;
+            };
+            restore(summary.bytes, engine, storage).map(|(frame, staged)| (frame, Some(staged)))
+        };
+        let found = found.and_then(|(frame, staged)| {
+            let logged = Logged { slot, staged, is_renewed: renewal.is_some() };
+            Some((if let Some(renewal) = renewal { renewed(&frame, renewal.bytes)? } else { frame }, logged))
+        });
+        are_lost |= found.is_none();
+        frames.extend(found);
     }
     // After damage the whole shelf is dropped, but only once this node has stopped voting.
     unneeded.iter().filter(|_| !are_lost).for_each(|piece| remove(&piece.name, engine));
@@ -116,7 +154,9 @@ pub(super) fn read_all(engine: &mut Engine, storage: &mut impl Storage) -> (Vec<
 
 fn write_chunks(frame: &Frame, slot: u32, durability: Durability, engine: &mut Engine) -> Ticket {
     let (chunks, stamp) = (frame.bytes().chunks(CHUNK_BYTES).zip(0..), Stamp(frame.bytes().len() as u64));
-    chunks.fold(Ticket(0), |_, (chunk, at)| put(&chunk_name(slot, at), stamp, chunk, durability, engine))
+    chunks.fold(Ticket(0), |_, (chunk, at)| {
+        put((&chunk_name(slot, at), VERSION), stamp, chunk, durability, engine)
+    })
 }
 
 /// What the staged records do not say of a frame. A frame is named by its first entry, so that must stay the first.
@@ -150,20 +190,43 @@ fn join(chunks: &[Piece]) -> Option<Frame> {
     (bytes.len() as u64 == length).then(|| Frame::decode(bytes).ok())?
 }
 
+/// Gives a frame the epoch and the ballots of its renewal; `None` if that is damaged.
+fn renewed(frame: &Frame, renewal: Bytes) -> Option<Frame> {
+    let renewal = Frame::decode(renewal).ok()?;
+    let ballots = BTreeMap::from_iter(renewal.ballots());
+    let mut renewed = FrameWriter::new(frame.keyspace, renewal.epoch, frame.bytes().len());
+    for entry in frame.entries() {
+        renewed.add(Entry { ballot: *ballots.get(&entry.sector)?, ..entry });
+    }
+    Some(renewed.finish())
+}
+
+fn renewal_name(slot: u32) -> [u8; 6] {
+    let [a, b, c, d] = slot.to_be_bytes();
+    [a, b, c, d, 0, 0]
+}
+
 fn chunk_name(slot: u32, chunk: u8) -> [u8; 5] {
     let [a, b, c, d] = slot.to_be_bytes();
     [a, b, c, d, chunk]
 }
 
-fn put(name: &[u8], stamp: Stamp, value: &[u8], durability: Durability, engine: &mut Engine) -> Ticket {
-    let (key, dot) = (HashedKey::new(FRAME_SHELF, name), VERSION.dot());
+fn put(
+    (name, version): (&[u8], Ballot),
+    stamp: Stamp,
+    value: &[u8],
+    durability: Durability,
+    engine: &mut Engine,
+) -> Ticket {
+    let (key, dot) = (HashedKey::new(FRAME_SHELF, name), version.dot());
     let sibling = Sibling { dot, stamp, expiry: None, content: Some(value) };
     let object = Object::from_sorted(dot.into(), Few::from_buf([sibling]));
     engine.merge_found((key, &engine.find(key)), &object, None, durability).ticket
 }
 
 fn remove(name: &[u8], engine: &mut Engine) {
-    engine.forget(FRAME_SHELF, &Key::copy_from_slice(name), &VERSION.dot().into(), Durability::Os);
+    let any_version = Ballot(u64::MAX).dot().into();
+    engine.forget(FRAME_SHELF, &Key::copy_from_slice(name), &any_version, Durability::Os);
 }
 
 fn read_piece(name: &[u8], engine: &mut Engine, storage: &mut impl Storage) -> Option<Bytes> {

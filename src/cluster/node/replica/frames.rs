@@ -9,7 +9,7 @@ use crate::invariants::ensure;
 use crate::limits::{FRAME_OVERDUE_MS, FRAMES_REPLY_BYTES};
 use gtstore_engine::{Engine, Staged, Storage, Ticket};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::Durability;
+use gtstore_protocol::ring::{Durability, Level};
 use gtstore_protocol::types::{Ballot, Instant, KeyspaceId, SectorId, Shard, Stamp};
 use gtstore_protocol::wire::peer::{Entry, Frame, FrameId, PeerReply};
 use std::cell::OnceCell;
@@ -51,6 +51,18 @@ impl Held {
     fn owed_bytes(&self) -> u64 {
         (u64::from(self.logged.staged.is_some()) + u64::from(!self.is_merged))
             * self.frame.bytes().len() as u64
+    }
+
+    /// Whether `adopted` is this frame under the ballots of later terms. A frame that was read from the log may have
+    /// its reads in other places.
+    fn is_adopted_as(&self, adopted: &Frame) -> bool {
+        fn parts(frame: &Frame, are_reads: bool) -> impl Iterator<Item = Entry<'_>> {
+            let entries = frame.entries().filter(move |entry| entry.envelope.is_none() == are_reads);
+            entries.map(|entry| Entry { ballot: Ballot::default(), ..entry })
+        }
+        self.frame.bytes().len() == adopted.bytes().len()
+            && [true, false].into_iter().all(|it| parts(&self.frame, it).eq(parts(adopted, it)))
+            && self.ballots().iter().zip(adopted.ballots()).all(|(old, new)| old.1.term() < new.1.term())
     }
 
     fn ballots(&self) -> &[(SectorId, Ballot)] {
@@ -154,6 +166,14 @@ impl Frames {
         Ok(())
     }
 
+    /// The held frame that a new leader proposes again as `adopted`.
+    fn original_of(&self, adopted: &Frame) -> Option<FrameId> {
+        let (keyspace, id) = (adopted.keyspace, adopted.id());
+        let earlier =
+            self.held.range((keyspace, FrameId { ballot: Ballot::default(), ..id })..(keyspace, id));
+        earlier.rev().find(|(_, held)| held.is_adopted_as(adopted)).map(|(name, _)| name.1)
+    }
+
     fn of(&self, keyspace: KeyspaceId) -> impl Iterator<Item = (FrameId, &Held)> {
         let later = self.held.range((keyspace, FrameId::default())..);
         later.take_while(move |(name, _)| name.0 == keyspace).map(|(name, held)| (name.1, held))
@@ -182,6 +202,52 @@ impl Replica {
         frames.oldest_staged = frames.oldest_staged.or(logged.staged);
         self.owe(self.frames.owed_bytes + owed_bytes);
         Some(ticket)
+    }
+
+    /// Holds a frame that a new leader proposes again, in the place of its original. A later leader that found both
+    /// would drop the original as overtaken, so keeping it would only cost a copy for each failed recovery.
+    pub(super) fn adopt_frame(
+        &mut self,
+        frame: &Frame,
+        durability: Durability,
+        base: &Base,
+    ) -> Option<Ticket> {
+        let (keyspace, id, now) = (frame.keyspace, frame.id(), base.now.mono);
+        if self.frames.has(keyspace, id) {
+            return None;
+        }
+        let original = self.frames.original_of(frame);
+        let renewable = original.filter(|_| self.can_renew(base));
+        let Some(old) = renewable.and_then(|it| self.frames.held.remove(&(keyspace, it))) else {
+            // It is merged by a `Learn`, which logs its registers itself.
+            let ticket = self.hold_frame(frame, false, durability, now);
+            if let Some(original) = original.filter(|_| !self.planted.is(Mutant::KeepAdoptedOriginal)) {
+                self.drop_frame(keyspace, original);
+            }
+            return ticket;
+        };
+        let (logged, ticket) = match self.planted.is(Mutant::RenewInMemory) {
+            true => (old.logged, Ticket(0)),
+            false => frame_log::renew(frame, old.logged, durability, &mut self.engine),
+        };
+        let held = Held::new(frame.clone(), logged, now);
+        self.owe(self.frames.owed_bytes - old.owed_bytes() + held.owed_bytes());
+        self.frames.held.insert((keyspace, id), held);
+        self.frames.arrivals += 1;
+        Some(ticket)
+    }
+
+    /// Whether this node can adopt a frame without logging its registers.
+    pub(super) fn adopts_in_place(&self, frame: &Frame, base: &Base) -> bool {
+        self.frames.has(frame.keyspace, frame.id())
+            || self.can_renew(base) && self.frames.original_of(frame).is_some()
+    }
+
+    /// Whether the log may have renewals. An older release would misread them, and is shut out only once a table of
+    /// level 12 is on the disk.
+    fn can_renew(&self, base: &Base) -> bool {
+        base.view.durable_table().is_some_and(|table| table.level >= Level::TWELVE)
+            && !self.planted.is(Mutant::LogAdoptedAgain)
     }
 
     /// Returns a frame whose registers are about to be stored, with their staged records. If all of them are stored
@@ -289,7 +355,7 @@ mod tests {
         let mut frames = Frames::default();
         frames.held.insert(
             (frame.keyspace, frame.id()),
-            Held::new(frame, Logged { slot: 0, staged: None }, Instant(0)),
+            Held::new(frame, Logged { slot: 0, staged: None, is_renewed: false }, Instant(0)),
         );
         frames.owed_bytes = frames.held.values().map(Held::owed_bytes).sum();
         assert_eq!(frames.check_invariants(), Ok(()));

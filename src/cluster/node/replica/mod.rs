@@ -234,7 +234,7 @@ impl Replica {
         }
     }
 
-    /// Lets the engine do its background work, and hands the turn's records to the disk as one write.
+    /// Lets the engine do its background work, and hands the turn's records to the disk.
     pub fn end_turn(&mut self, base: &mut Base) {
         self.keep_staged_frames();
         self.engine.work(base.now);

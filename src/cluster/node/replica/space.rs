@@ -4,6 +4,7 @@
 
 use super::Replica;
 use super::memory::Reading;
+use crate::base::Base;
 use crate::space::caches::Resource;
 use crate::space::{self, Figures, HELD_COPIES, Haste, RECOVERY_COPIES, Verdict, Write};
 use gtstore_engine::{DiskEvent, HashedKey, Kind, MemoryUse, WriteAllowance};
@@ -272,13 +273,15 @@ impl Replica {
         (motion, frame): (&Motion, &Frame),
         is_spare: Option<bool>,
         durability: Durability,
+        base: &Base,
     ) -> Result<(), Refusal> {
         let (haste, copies) = match motion {
             // The space for a frame that comes again is set aside already.
             Motion::Hold(_) if self.frames.has(frame.keyspace, frame.id()) => (Haste::Recovery, 0),
             Motion::Hold(_) => (Haste::Writes, HELD_COPIES),
             Motion::Accept(_) => (Haste::Reads, RECOVERY_COPIES),
-            Motion::Adopt(_) => (Haste::Recovery, RECOVERY_COPIES),
+            Motion::Adopt(_) if !self.adopts_in_place(frame, base) => (Haste::Recovery, RECOVERY_COPIES),
+            Motion::Learn(_) if self.has_stored(frame) => (Haste::Recovery, 0),
             _ => (Haste::Recovery, 1),
         };
         let mut figures = self.figures(durability);
@@ -294,6 +297,17 @@ impl Replica {
         let copies = if is_pressed && haste == Haste::Reads && !adds_bytes { 1 } else { copies };
         let vote = space::Vote { bytes, copies, adds_bytes, adds_memory, is_spare, haste };
         figures.decide(Write::Vote(vote)).or_refuse()
+    }
+
+    /// Whether all registers of a frame, or later ones, are stored here. Learning it again then logs nothing.
+    #[cold]
+    fn has_stored(&self, frame: &Frame) -> bool {
+        let is_stored = |Entry { sector, ballot, key, .. }| {
+            let shard = (frame.keyspace, sector);
+            self.accepted(shard, self.engine.outline(shard, key).as_ref()).ballot >= ballot
+        };
+        frame.entries().filter(|entry| entry.envelope.is_some()).all(is_stored)
+            && !self.planted.is(Mutant::ChargeStoredFrame)
     }
 
     /// Whether a frame would add to the node's data on the disk, and to its memory. A pop adds to neither, nor does a

@@ -181,7 +181,7 @@ impl Replica {
             }
             Motion::Accept(frame) | Motion::Hold(frame) | Motion::Adopt(frame) | Motion::Learn(frame) => {
                 let is_meant = if frame.keyspace == keyspace { Ok(()) } else { Err(Refusal::Unreadable) };
-                is_meant.and_then(|()| self.admit_frame((motion, frame), is_spare, durability))
+                is_meant.and_then(|()| self.admit_frame((motion, frame), is_spare, durability, base))
             }
             // A merge is allowed even if the disk is behind: it writes only frames that this node has agreed to hold.
             Motion::Merge(_) if self.room() != Room::Full => Ok(()),
@@ -221,9 +221,11 @@ impl Replica {
         match motion {
             Motion::Accept(frame) | Motion::Learn(frame) => self.accept(frame, None, &agreed, durability),
             Motion::Hold(frame) | Motion::Adopt(frame) => {
-                // A frame that a new leader has adopted is merged by a `Learn`, which logs its registers itself.
-                let stages = matches!(motion, Motion::Hold(_));
-                if let Some(ticket) = self.hold_frame(frame, stages, durability, base.now.mono) {
+                let ticket = match matches!(motion, Motion::Hold(_)) {
+                    true => self.hold_frame(frame, true, durability, base.now.mono),
+                    false => self.adopt_frame(frame, durability, base),
+                };
+                if let Some(ticket) = ticket {
                     self.voter.note(ticket, durability);
                 }
                 if self.planted.is(Mutant::MergeAtHold) {

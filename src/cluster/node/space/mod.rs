@@ -17,10 +17,10 @@ use gtstore_protocol::types::NodeId;
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::peer::Refusal;
 
-/// How often a new leader's recovery logs a frame: to adopt it, and to apply it. A plain `Accept` is logged as often
-/// at most: when it is proposed, and when a new leader writes it again.
+/// How often a new leader's recovery logs a frame at an owner that lacks it: to adopt it, and to apply it. A plain
+/// `Accept` is logged as often: when it is proposed, and when a new leader writes it again.
 pub const RECOVERY_COPIES: u64 = 2;
-/// How often a held frame is logged at most: once when it is proposed, and again by a recovery.
+/// How often a held frame is logged at most: when it is proposed, when its segment is sealed, and when it is applied.
 pub const HELD_COPIES: u64 = 1 + RECOVERY_COPIES;
 /// A leader proposes a frame only if it has space for this many copies. That is more than a vote needs, so that an
 /// owner with a little less space agrees too.

@@ -10,7 +10,7 @@ use gtstore_protocol::ring::LostPops;
 
 /// How many times its size the pop of a large element needs on the disk. It is twice as much if lost pops return.
 const POP_COPIES: u64 = 4;
-/// How many times a new leader's recovery logs a frame.
+/// How many times a new leader's recovery logs a frame at an owner that lacks it.
 const RECOVERY_COPIES: u64 = 2;
 
 impl Run {
@@ -67,12 +67,14 @@ impl Run {
         self.failed.is_some() && self.working_nodes().any(|node| is_full(node) && is_in_doubt(node))
     }
 
-    /// Whether a node has failed with writes in flight, for whose recovery another node has too little space.
+    /// Whether a node has failed with writes in flight, for whose recovery another node has too little space. The space
+    /// for the frames that a node holds itself is set aside, and does not count as free.
     fn has_unfinished_frames(&self) -> bool {
         let held_bytes = self.working_nodes().map(Node::held_frame_bytes).max().unwrap_or(0);
         let has_no_space = |node: &Node| {
             let engine = node.engine();
-            let needed_bytes = RECOVERY_COPIES * held_bytes + engine.compaction_bytes();
+            let lacked_bytes = held_bytes - node.held_frame_bytes();
+            let needed_bytes = RECOVERY_COPIES * lacked_bytes + engine.compaction_bytes();
             held_bytes > engine.reserve().small_bytes() && engine.free_bytes() < Some(needed_bytes)
         };
         self.failed.is_some() && self.working_nodes().any(has_no_space)

@@ -6,7 +6,7 @@ use crate::io::Input;
 use crate::limits::{FRAME_OVERDUE_MS, SETTLED_BYTES_AT_ONCE, STRONG_SWEEP_PASS_MS};
 use crate::replica::FRAME_SHELF;
 use crate::tests::cluster::KEYSPACE;
-use gtstore_engine::FileName;
+use gtstore_engine::{DiskEvent, FileName};
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{KeyspaceId, RequestId, SectorId};
@@ -66,6 +66,27 @@ impl Cluster {
         assert_eq!(self.act(2, Action::Append("b".into())), "applied");
         self.connect(&[1, 2]);
         self.get_pair(1)
+    }
+
+    /// A transaction has put "a" and 200,000 bytes, which only node 1 has applied. Node 1 is gone, and the proposals
+    /// that `strips` names keep node 2 from settling the frame.
+    fn with_large_unsettled_pair(planted: Planted, strips: fn(&Motion, u32) -> bool) -> Self {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.strips = |motion, _| matches!(motion, Motion::Merge(_));
+        cluster
+            .ask(1, &TransactionCall::Run(of([Op::put(key(), "a"), Op::put("other", vec![b'.'; 200_000])])));
+        cluster.kill(1);
+        cluster.strips = strips;
+        cluster.pass(GIVEN_UP_MS);
+        cluster
+    }
+
+    /// Ends all terms, and lets these nodes hold another election.
+    fn elect_again(&mut self, group: &[u32]) {
+        self.connect(&[]);
+        self.pass(GIVEN_UP_MS);
+        self.connect(group);
+        self.pass(GIVEN_UP_MS);
     }
 
     fn holds_frames(&self, at: u32) -> bool {
@@ -247,7 +268,8 @@ fn a_frame_outlasts_the_segment_in_which_it_was_staged() {
 
 #[test]
 fn a_settlement_sends_a_few_megabytes_at_a_time_and_keeps_one_copy_of_each_frame() {
-    let mut cluster = Cluster::of_three(Planted::NONE);
+    // At this level each adoption is logged, which shows how many were sent.
+    let mut cluster = Cluster::at_level(Level::ELEVEN, Planted::NONE);
     cluster.strips = |motion, _| matches!(motion, Motion::Hold(_));
     let keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
     for key in keys {
@@ -271,6 +293,75 @@ fn a_settlement_sends_a_few_megabytes_at_a_time_and_keeps_one_copy_of_each_frame
     cluster.strips = |_, _| false;
     cluster.pass(GIVEN_UP_MS);
     assert_eq!(keys.map(|key| cluster.get_of(1, key.as_bytes()).len()), [VALUE_BYTES_MAX - 1024; 8]);
+}
+
+#[test]
+fn owners_with_space_to_merge_their_frame_settle_it_however_many_elections_fail() {
+    shows(Mutant::LogAdoptedAgain, ["a"], ["failed"], |planted| {
+        let mut cluster =
+            Cluster::with_large_unsettled_pair(planted, |motion, _| matches!(motion, Motion::Adopt(_)));
+        (2..=3).for_each(|id| cluster.tell(id, Input::Disk(DiskEvent::Free(350_000))));
+        (0..5).for_each(|_| cluster.elect_again(&[2, 3]));
+        cluster.strips = |_, _| false;
+        cluster.pass(GIVEN_UP_MS);
+        [cluster.get(2)]
+    });
+}
+
+#[test]
+fn a_leader_that_has_stored_a_frame_needs_no_space_to_settle_it_again() {
+    shows(Mutant::ChargeStoredFrame, ["a"], ["failed"], |planted| {
+        let mut cluster =
+            Cluster::with_large_unsettled_pair(planted, |motion, _| matches!(motion, Motion::Learn(_)));
+        cluster.tell(2, Input::Disk(DiskEvent::Free(250_000)));
+        cluster.elect_again(&[2, 3]);
+        cluster.strips = |_, _| false;
+        cluster.pass(GIVEN_UP_MS);
+        [cluster.get(2)]
+    });
+}
+
+#[test]
+fn below_level_12_an_adopted_frame_is_logged_whole_and_its_original_goes() {
+    shows(Mutant::KeepAdoptedOriginal, ["1"], ["2"], |planted| {
+        let mut cluster = Cluster::at_level(Level::ELEVEN, planted).leave_pair_unmerged();
+        cluster.strips = |motion, _| matches!(motion, Motion::Learn(_));
+        cluster.elect_again(&[2, 3]);
+        [cluster.node(3).engine().count(FRAME_SHELF).to_string()]
+    });
+}
+
+#[test]
+fn the_ballots_of_each_adoption_outlast_a_power_cut() {
+    // The small frame stays staged. The large one fills its segment, and so is logged whole.
+    for bytes in [1, 100_000] {
+        shows(Mutant::RenewInMemory, ["kept"; 3], ["lost"; 3], |planted| {
+            let mut cluster = Cluster::of_three(planted);
+            cluster.strips = |motion, _| matches!(motion, Motion::Hold(_) | Motion::Adopt(_));
+            let writes = of([Op::put(key(), "a"), Op::put("other", vec![b'.'; bytes])]);
+            let guarded = writes.when(Comparison::absent("read").in_keyspace(KEYSPACE));
+            let guarded = cluster.call(&TransactionCall::Run(guarded));
+            cluster.submit(1, &guarded);
+            let ballots = |cluster: &Cluster| -> Vec<_> {
+                cluster.node(1).env.replica.frames.entries().map(|(_, entry)| entry.ballot).collect()
+            };
+            let outcomes = [1, 2, 1].map(|elections| {
+                (0..elections).for_each(|_| cluster.elect_again(&[1, 2]));
+                cluster.connect(&[]);
+                let adopted = ballots(&cluster);
+                assert_eq!(adopted.len(), 4, "one frame, with three keys and the transaction's record");
+                cluster.cut_power(1);
+                if ballots(&cluster) == adopted { "kept" } else { "lost" }.to_owned()
+            });
+            cluster.strips = |_, _| false;
+            cluster.elect_again(&[1, 2]);
+            assert_eq!(cluster.get_pair(1).map(|value| value.len()), [1, bytes]);
+            cluster.cut_power(1);
+            cluster.pass(2 * FRAME_OVERDUE_MS);
+            assert!(!cluster.holds_frames(1));
+            outcomes
+        });
+    }
 }
 
 #[test]

@@ -65,9 +65,6 @@ struct Queued {
     proposal: Proposal,
     /// For a query of a key's ballot (`Tell`): the position of that key in [`Stage::Telling`].
     at: usize,
-    /// For a frame that is proposed again in this term: the old frame, which this node then drops. Otherwise each
-    /// failed recovery would leave another copy.
-    replaces: Option<FrameId>,
 }
 
 /// The highest ballots of one key.
@@ -297,18 +294,16 @@ impl Settlement {
                         std::mem::take(&mut self.frames).into_values().map(|frame| (fate(&frame), frame));
                     let frames: Vec<_> = frames.collect();
                     let of = |fate| frames.iter().filter(move |it| it.0 == fate).map(|it| &it.1);
-                    of(Fate::Chosen).for_each(|frame| self.queue(frame, Motion::Learn, None, leads, env));
+                    of(Fate::Chosen).for_each(|frame| self.queue(frame, Motion::Learn, leads, env));
                     Stage::Learning(of(Fate::Open).cloned().collect())
                 }
                 Stage::Learning(open) => {
                     let renewed: Vec<_> = open.iter().map(|frame| renew(frame, leads, env)).collect();
-                    for (frame, old) in renewed.iter().zip(&open) {
-                        self.queue(frame, Motion::Adopt, Some(old.id()), leads, env);
-                    }
+                    renewed.iter().for_each(|frame| self.queue(frame, Motion::Adopt, leads, env));
                     Stage::Holding(renewed)
                 }
                 Stage::Holding(chosen) => {
-                    chosen.iter().for_each(|frame| self.queue(frame, Motion::Learn, None, leads, env));
+                    chosen.iter().for_each(|frame| self.queue(frame, Motion::Learn, leads, env));
                     Stage::Merging
                 }
                 Stage::Merging => return Halt::Settled,
@@ -362,11 +357,7 @@ impl Settlement {
         for (at, (sector, key)) in ballots.keys().enumerate() {
             let (keyspace, motion) = (self.keyspace, Motion::Tell(key.clone()));
             let shards = Arc::new(vec![leads.of((keyspace, *sector), env).led(false)]);
-            self.queued.push_back(Queued {
-                proposal: Proposal { keyspace, shards, motion },
-                at,
-                replaces: None,
-            });
+            self.queued.push_back(Queued { proposal: Proposal { keyspace, shards, motion }, at });
         }
         ballots
             .into_iter()
@@ -375,14 +366,7 @@ impl Settlement {
     }
 
     /// Queues a motion about a frame. Some of its shards may be moving by now, so each set of owners gets a proposal.
-    fn queue(
-        &mut self,
-        frame: &Frame,
-        motion: fn(Frame) -> Motion,
-        replaces: Option<FrameId>,
-        leads: &mut Leads,
-        env: &Env,
-    ) {
+    fn queue(&mut self, frame: &Frame, motion: fn(Frame) -> Motion, leads: &mut Leads, env: &Env) {
         let (keyspace, mut by_owners) = (self.keyspace, BTreeMap::<_, Vec<Led>>::new());
         for shard in frame.ballots().into_iter().map(|(sector, _)| (keyspace, sector)) {
             by_owners
@@ -392,7 +376,7 @@ impl Settlement {
         }
         for shards in by_owners.into_values().map(Arc::new) {
             let proposal = Proposal { keyspace, shards, motion: motion(frame.clone()) };
-            self.queued.push_back(Queued { proposal, at: 0, replaces });
+            self.queued.push_back(Queued { proposal, at: 0 });
         }
     }
 
@@ -400,16 +384,10 @@ impl Settlement {
         let mut bytes = 0;
         while bytes < SETTLED_BYTES_AT_ONCE
             && self.open < SETTLED_PROPOSALS_AT_ONCE
-            && let Some(Queued { proposal, at, replaces }) = self.queued.pop_front()
+            && let Some(Queued { proposal, at }) = self.queued.pop_front()
         {
             (bytes, self.open) = (bytes + proposal.bytes(), self.open + 1);
-            let adopted = if let Motion::Adopt(frame) = &proposal.motion { Some(frame.id()) } else { None };
             rounds.propose(proposal, Some(Proposer::Settlement { id: self.id, at }), env);
-            if let Some((new, old)) = adopted.zip(replaces)
-                && env.replica.frames.has(self.keyspace, new)
-            {
-                env.replica.drop_frame(self.keyspace, old);
-            }
         }
     }
 }
