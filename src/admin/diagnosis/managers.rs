@@ -47,8 +47,8 @@ pub(super) fn findings(survey: &Survey) -> impl Iterator<Item = Finding> {
     });
     let absent = |ManagerView { addr, state, why, .. }: &ManagerView| {
         let cause = format!("the manager at {addr} is {}", state.name());
-        let step = "Start each manager that is down again, with --join if its directory is empty. If it is running, \
-                    'gtstore cluster managers' says why it does not vote.";
+        let step = "Start each manager that is down again. With an empty directory, gtstore-manager needs --join. If \
+                    it is running, 'gtstore cluster managers' says why it does not vote.";
         let finding = Finding::new("standby", format!("{cause}: {why}"), ONE_LESS).with_step(step);
         (!state.votes()).then_some(Finding { cause: Some(cause), managers: vec![addr.clone()], ..finding })
     };

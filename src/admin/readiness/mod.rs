@@ -224,7 +224,7 @@ impl Facts {
         let NodeStatus { node, state, sectors: (left, _), .. } = self.other_owners().find(is_predecessor)?;
         Some(match state {
             MemberState::Lost => {
-                format!("it takes the place of node {node}, and {left} sectors have yet to be rebuilt")
+                format!("it takes the place of node {node}, and has yet to rebuild {left} of its sectors")
             }
             _ => format!(
                 "node {node} had this address, and its copies of {left} sectors are missing. If that lasts, run \

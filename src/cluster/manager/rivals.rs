@@ -116,7 +116,7 @@ impl Manager {
                 Verdict::TurnedAway(node) if self.members.rival(rival.conn, &rival.join).is_none() => {
                     let text = format!(
                         "node {node} runs, and advertises {} too; give this node an address of its own that the other \
-                         machines reach, with --advertise",
+                         machines reach, with --host or --advertise",
                         rival.join.addr
                     );
                     log::warn!("a node may not join: {text}");
