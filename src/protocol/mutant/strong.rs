@@ -98,6 +98,12 @@ macro_rules! with_strong_bugs {
         NoReceipts,
         /// A conditional write whose condition fails is not remembered, so that its retry may be applied.
         NoReceiptWhenUnmet,
+        /// A batch that changes nothing keeps no receipt, although a copy of it has been on the network.
+        UnchangedWithCopy,
+        /// A batch that changes nothing keeps no receipt, although it may have read a change that is not proposed yet.
+        UnchangedOverDraft,
+        /// A batch that changes nothing is confirmed as a read is, and so passes a seal that its leader has missed.
+        UnchangedAsRead,
         /// A command is applied although it is so old that the key may have forgotten applying an earlier attempt.
         NoHorizon,
         /// Removing a strong key's tombstone also forgets that the key has applied commands, so a late retry is applied

@@ -261,8 +261,7 @@ impl Requests {
         deadline: Result<Instant, Rejection>,
         env: &mut Env,
     ) {
-        let is_of_redis = matches!(to, ReplyTo::Client { requester, .. } if requester.conn == local::CONN);
-        let table = env.table().filter(|_| is_of_redis);
+        let table = env.table().filter(|_| to.is_redis_port());
         let bytes_max = table.map_or(VALUE_BYTES_MAX, |table| check::redis_bytes_max(request, table));
         let begun = deadline.and_then(|deadline| match request.transaction() {
             _ if self.is_full(env) || env.base.pending.owed_bytes() > env.base.pending_bytes_max => {
@@ -515,6 +514,7 @@ impl Requests {
         refused: Option<Rejection>,
         env: &mut Env,
     ) {
+        self.strong.note_forwarded(to, request);
         let forward = Forward::new(to, self.hold(request), checked, refused, env);
         self.start(Row::Forward(forward), env);
     }

@@ -76,6 +76,10 @@ impl ReplyTo {
         )
     }
 
+    pub(super) fn is_redis_port(self) -> bool {
+        matches!(self, ReplyTo::Client { requester: Requester { conn: local::CONN, .. }, .. })
+    }
+
     /// Sends the answer. It is counted on the node that the client asked, so once in the cluster.
     pub fn send(self, reply: DataReply, env: &mut Env) {
         match self {

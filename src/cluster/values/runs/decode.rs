@@ -38,6 +38,7 @@ pub struct Batch {
     shows_scripts: bool,
     needs_time: bool,
     reaches: bool,
+    pops: bool,
 }
 
 /// A key that a batch names.
@@ -149,6 +150,7 @@ impl Batch {
             shows_scripts: head & SHOWS_SCRIPTS != 0,
             needs_time: false,
             reaches: false,
+            pops: false,
         };
         let table = vec![0; (2 * named).next_power_of_two()];
         let mut decoder = Decoder { bytes, cursor, batch, mentions_max: named, table };
@@ -204,6 +206,12 @@ impl Batch {
     #[must_use]
     pub fn reaches(&self) -> bool {
         self.reaches
+    }
+
+    /// Whether a command of the batch takes elements from a queue, waits for some, or settles a loan.
+    #[must_use]
+    pub fn pops(&self) -> bool {
+        self.pops
     }
 
     /// Whether the batch may set a TTL.
@@ -276,6 +284,8 @@ impl<'a> Decoder<'a> {
         };
         self.batch.needs_time |= matches!(access, KeyAccess::Write | KeyAccess::Overwrite);
         self.batch.reaches |= call.reaches();
+        let of_queues = [Flags::POPS, Flags::MOVES, Flags::BLOCKING, Flags::SETTLES];
+        self.batch.pops |= of_queues.into_iter().any(|flag| call.spec.flags.has(flag));
         call.keys().try_for_each(|key| self.mention(key, access, 0..0).map(drop))?;
         Some(call)
     }

@@ -116,6 +116,9 @@ pub struct Strong {
     delays: Delays,
     /// Whether some of the paused jobs wait for a backup to end its hold.
     has_held: bool,
+    /// The highest sequence number of a write of the Redis port that this node has forwarded. The port numbers all its
+    /// writes in one sequence, so one with a higher number has never left this node.
+    forwarded_seq: u64,
     /// Clients' calls that this node cannot finish. `Requests::seal` takes them, and forwards them to another owner.
     pub(super) returned: Vec<(Key, Call)>,
     /// Replies to transactions' steps. `Transactions::exchange` takes them, with the inquiries about locks and the
@@ -142,13 +145,24 @@ impl Strong {
         if !self.leader.leads.may_lead(shard, env) {
             return Err(Rejection::NoQuorum.into());
         }
-        let (key, call) = (arena.of(request.key), Call::new(to, request, checked, arena, env)?);
+        let (key, mut call) = (arena.of(request.key), Call::new(to, request, checked, arena, env)?);
+        call.is_only_copy = request.write.as_ref().is_some_and(|write| {
+            (to.is_redis_port() && write.op.seq > self.forwarded_seq)
+                || env.is_planted(Mutant::UnchangedWithCopy)
+        });
         if call.is_for_page {
             self.leader.leads.of(shard, env).dead.orphans.note_page();
         }
         self.look_by(call.expiry());
         self.jobs.add(shard, key, checked.key_hash, Work::Call(call), env.now());
         Ok(())
+    }
+
+    /// Notes that this node forwards a request, of which a copy may then arrive anywhere later.
+    pub(super) fn note_forwarded(&mut self, to: ReplyTo, request: &RequestRef<'_>) {
+        if let Some(write) = request.write.as_ref().filter(|_| to.is_redis_port()) {
+            self.forwarded_seq = self.forwarded_seq.max(write.op.seq);
+        }
     }
 
     /// Notes that a peer has forwarded a request. The next proposal is then sent to that peer without delay.

@@ -13,7 +13,7 @@ use gtstore_protocol::wire::peer::{PeerRequest, TimeLeft};
 
 pub(super) const SHARD: Shard = (KeyspaceId::FIRST_STRONG, SectorId(0));
 
-fn terms_of(key: &[u8]) -> Terms {
+pub(super) fn terms_of(key: &[u8]) -> Terms {
     Terms { keyspace: KEYSPACE.to_owned(), key: key.to_vec().into(), ..terms() }
 }
 

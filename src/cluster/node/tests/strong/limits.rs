@@ -177,7 +177,7 @@ fn an_expired_key_keeps_no_write_out_of_a_bounded_eventual_keyspace() {
     assert_eq!(reads, ["a", "c"]);
 }
 
-fn seal_strong(table: &mut gtstore_protocol::ring::Table) {
+pub(super) fn seal_strong(table: &mut gtstore_protocol::ring::Table) {
     let name = table.keyspaces[&KeyspaceId::FIRST_STRONG].name.clone();
     table.edit_keyspace(KeyspaceId::FIRST_STRONG, &Edit::Seal(name)).unwrap();
 }

@@ -30,6 +30,7 @@ mod steps;
 mod sweep;
 mod terms;
 mod transactions;
+mod unchanged;
 mod waiters;
 
 use super::cluster::Cluster;

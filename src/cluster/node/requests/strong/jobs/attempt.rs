@@ -335,9 +335,39 @@ impl<'a> Attempt<'a> {
         check_memory(bytes, self.rules).and_then(|()| self.leader.check_disk(bytes, env))
     }
 
+    /// Whether the attempt has changed nothing, and has seen only states that a majority has accepted. A write sees
+    /// others only in the draft that it would join.
+    #[inline]
+    pub fn is_like_read<'k: 'u, 'u>(&self, mut used: impl Iterator<Item = &'u Used<'k>>, env: &Env) -> bool {
+        !used.any(|used| used.is_changed)
+            && self.pages.is_empty()
+            && self.pages.events.is_empty()
+            && (self.leader.flights.find_draft(Kind::Hold, self.scope.home, env).is_none()
+                || env.is_planted(Mutant::UnchangedOverDraft))
+    }
+
     /// Ends an attempt that has changed nothing. A majority must still confirm its reads.
     pub fn confirm<'k: 'u, 'u>(self, used: impl Iterator<Item = &'u Used<'k>>) -> Needs {
         Needs::Confirmation(used.map(|used| used.shard.1).chain([self.scope.home.1]).collect())
+    }
+
+    /// Ends an attempt at a write that [is like a read](Self::is_like_read), and needs no receipt. An `Accept` that
+    /// only names the job's own key confirms the terms. Unlike a `Confirm`, it is refused if this node has missed a
+    /// seal.
+    pub fn commit_nothing<'k: 'u, 'u>(
+        self,
+        own: Used<'_>,
+        used: impl Iterator<Item = &'u Used<'k>>,
+        env: &Env,
+    ) -> Needs {
+        if env.is_planted(Mutant::UnchangedAsRead) {
+            return self.confirm(used);
+        }
+        let flight = self.leader.flights.draft(Kind::Accept, self.scope.home, env);
+        self.leader.flights[flight].sectors.extend(used.map(|used| used.shard.1));
+        let cell = self.leader.cells.of(own.asked.within(own.shard), own.asked.key);
+        self.leader.open(cell, flight, own.register, false);
+        Needs::Flight(flight)
     }
 
     /// Ends an attempt at a retry, which is answered with the result stored in the job's own key. If that result is not

@@ -55,6 +55,9 @@ pub struct Call {
     pub is_traced: bool,
     /// Whether an attempt at the call may have been applied, here or at another node.
     pub may_be_applied: bool,
+    /// Whether the call is a write of this node's Redis port that has never been sent to another node. No duplicate of
+    /// it exists then, and its answer cannot be lost.
+    pub is_only_copy: bool,
     /// Whether the call has waited for more than its own round trip, not counting earlier requests for its key.
     pub is_delayed: bool,
     pub bytes: usize,
@@ -114,6 +117,7 @@ impl Call {
             is_command: request.is_command(),
             is_traced: request.trace,
             may_be_applied: false,
+            is_only_copy: false,
             is_delayed: false,
             bytes: request.key.len(),
             batch: None,

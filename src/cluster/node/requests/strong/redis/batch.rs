@@ -1,6 +1,8 @@
 //! Runs a batch of Redis commands ([`values::runs`](gtstore_values::runs)) on its keys. The batch is sent to a reserved
 //! key, its address. Its receipt, the result that answers a retry, is written to that key's register. The receipt and
 //! the changes are one Paxos proposal (a *frame*, see `docs/design/strong.md`), so they take effect together.
+//!
+//! A batch that changes nothing, and that can never arrive again, needs no receipt. Its proposal stores nothing.
 
 use super::long::long_limits;
 use crate::env::Env;
@@ -111,7 +113,11 @@ impl Leader {
             env.count_load(used.shard);
             env.note_use(used.shard, used.key());
         }
+        let may_skip_receipt = call.is_only_copy && !call.may_be_applied && !batch.pops() && fits;
         let needs = match own {
+            Some(own) if may_skip_receipt && attempt.is_like_read(keys.iter().flatten(), env) => {
+                attempt.commit_nothing(own, keys.iter().flatten(), env)
+            }
             Some(mut own) => {
                 own.register.keep_batch(operation, ran.replies.kept.clone(), rules);
                 if let Some(kept) = own.register.reply_register(operation, &ran.replies.kept, rules) {
