@@ -1,6 +1,6 @@
 //! A map keyed by shard, for state that every request looks up. Sector numbers are dense, so they index a vector.
 
-use gtstore_protocol::types::{KeyspaceId, Shard};
+use gtstore_protocol::types::{KeyspaceId, SectorId, Shard};
 use std::collections::BTreeMap;
 
 /// A map with shards as keys, which iterates in their order.
@@ -43,6 +43,13 @@ impl<T> ShardMap<T> {
 
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.0.values_mut().flatten().flatten()
+    }
+
+    /// Looks up the shards of one keyspace, which it finds only once.
+    #[inline]
+    pub fn of<'a>(&'a self, keyspace: KeyspaceId) -> impl Fn(SectorId) -> Option<&'a T> {
+        let sectors = self.0.get(&keyspace).map_or(&[][..], Vec::as_slice);
+        move |sector| sectors.get(usize::from(sector.0))?.as_ref()
     }
 
     #[inline]

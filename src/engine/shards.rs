@@ -125,6 +125,13 @@ impl Engine {
         self.shelf_records.get(&shard).map(|entry| entry.0.votes).unwrap_or_default()
     }
 
+    /// Like [`votes`](Self::votes), for many shards of one keyspace.
+    #[inline]
+    pub fn votes_of(&self, keyspace: KeyspaceId) -> impl Fn(SectorId) -> Votes {
+        let records = self.shelf_records.of(keyspace);
+        move |sector| records(sector).map(|entry| entry.0.votes).unwrap_or_default()
+    }
+
     /// Logs a strong shard's new consensus state, such as its promised term.
     pub fn store_votes(&mut self, shard: Shard, votes: Votes, durability: Durability) -> Ticket {
         self.write_shelf(ShelfRecord { votes, ..self.shelf_record(shard) }, durability == Durability::Sync);

@@ -155,6 +155,7 @@ impl LiveCount {
 impl Engine {
     /// Counts the clients' keys in a shard of a strong keyspace at `now`. The keys in `unsure` are left undecided, and
     /// so are the pinned ones. A walk of the shard takes its keys from `looks`, and `None` means that too few are left.
+    #[inline]
     pub fn live_keys(
         &mut self,
         shard: Shard,
@@ -170,6 +171,9 @@ impl Engine {
                 self.index.recount(shard, now, &mut unsure)
             }
         };
+        if unsure.is_empty() {
+            return Some(LiveKeys { count, unsure });
+        }
         unsure.sort_unstable();
         unsure.dedup();
         let lives =

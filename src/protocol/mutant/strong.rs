@@ -226,9 +226,9 @@ macro_rules! with_strong_bugs {
         DueWithoutPart,
         /// A shard in which all keys that match a pattern are deleted is remembered as having no keys at all.
         EmptiedByPattern,
-        /// A leader counts the keys of a shard that has had no checkpoint in its term, so it may have missed writes.
+        /// A leader counts or lists a shard that has had no checkpoint in its term, so it may have missed writes.
         CountBeforeCheckpoint,
-        /// A leader counts a key by a write that no majority has accepted yet.
+        /// A leader counts or lists a key by a write that no majority has accepted yet.
         CountInFlight,
         /// The keys that a leader is not sure of, such as locked ones, are left out of its count.
         CountWithoutUnsure,

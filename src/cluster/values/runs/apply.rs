@@ -266,7 +266,8 @@ impl<'a> State<'a> {
             | Verb::Text
             | Verb::Pop
             | Verb::EarlyPop
-            | Verb::Count => {
+            | Verb::Count
+            | Verb::List => {
                 return Err(Stop::Barred);
             }
         };

@@ -524,7 +524,8 @@ fn read_call<'a>(
         | Verb::Pop
         | Verb::EarlyPop
         | Verb::Versions
-        | Verb::Count => return None,
+        | Verb::Count
+        | Verb::List => return None,
         Verb::Call => None,
         quick => Some(Some(Bytes::from_static(quick.name().as_bytes()))),
     };

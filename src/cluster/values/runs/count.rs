@@ -37,15 +37,8 @@ impl Counted {
     /// The batch that asks for these sectors, which are of one group.
     #[must_use]
     pub fn request(sectors: &[SectorId]) -> Action {
-        let (mut command, mut batch) = (Writer::default(), Writer::default());
-        command.u8(Verb::Count as u8);
-        command.u32(1);
-        command.bytes(&sectors.iter().flat_map(|sector| sector.0.to_le_bytes()).collect::<Bytes>());
-        // The batch has no seed, and names no key.
-        batch.u64(0);
-        batch.u32(0);
-        batch.bytes(&command.into_bytes());
-        Action::Redis { batch: batch.into_bytes(), writes: false, grows: false }
+        let sectors: Vec<_> = sectors.iter().map(|sector| sector.0.to_le_bytes()).collect();
+        question(Verb::Count, sectors.as_flattened())
     }
 
     #[must_use]
@@ -67,4 +60,17 @@ impl Batch {
         let sectors = self.counted.as_ref()?.as_chunks().0.iter().take(SECTORS_MAX);
         Some(sectors.map(|&sector| SectorId(u16::from_le_bytes(sector))).collect())
     }
+}
+
+/// A batch that only reads, and has a single command with one word.
+pub(super) fn question(verb: Verb, word: &[u8]) -> Action {
+    let (mut command, mut batch) = (Writer::default(), Writer::default());
+    command.u8(verb as u8);
+    command.u32(1);
+    command.bytes(word);
+    // The batch has no seed, and names no key.
+    batch.u64(0);
+    batch.u32(0);
+    batch.bytes(&command.into_bytes());
+    Action::Redis { batch: batch.into_bytes(), writes: false, grows: false }
 }

@@ -1,5 +1,6 @@
 //! Reads a batch at its leader, and finds its distinct keys. No bytes may cause a panic.
 
+use super::list::PageWanted;
 use super::pop::Pop;
 use super::{SHOWS_SCRIPTS, Verb, is_plain_key};
 use crate::call::{Access, Call};
@@ -28,6 +29,7 @@ pub struct Batch {
     pub(super) texts: Vec<Bytes>,
     /// The encoded sectors, if the batch asks for a [count](super::count).
     pub(super) counted: Option<Bytes>,
+    pub(super) page_wanted: Option<Box<PageWanted>>,
     /// Whether the leader keeps replies that do not fit the receipt in a separate register. Otherwise a retry does not
     /// get them.
     pub has_reply_register: bool,
@@ -144,6 +146,7 @@ impl Batch {
             run_ends: Vec::with_capacity(named.min(REDIS_BATCH_RUNS_MAX)),
             texts: Vec::new(),
             counted: None,
+            page_wanted: None,
             has_reply_register: false,
             may_outgrow_receipt: false,
             stopwatch: None,
@@ -240,6 +243,10 @@ impl<'a> Decoder<'a> {
             }
             (Verb::Count, 1) => {
                 return self.word().map(|sectors| self.batch.counted = Some(self.bytes.slice_ref(sectors)));
+            }
+            (Verb::List, 1) => {
+                let wanted = PageWanted::decode(self.bytes.slice_ref(self.word()?));
+                return wanted.map(|wanted| self.batch.page_wanted = Some(wanted.into()));
             }
             (Verb::Call, count) => self.call(count).map(|call| (writes(&call), What::Call(call)))?,
             (Verb::Multi, count) => {

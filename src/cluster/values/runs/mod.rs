@@ -17,6 +17,7 @@
 //! | `apply` | running it |
 //! | `gets` | answering one of only GETs, without copies of the values |
 //! | `count` | the batch that only counts keys, for DBSIZE |
+//! | `list` | the batch that only lists a page of keys |
 //! | `others` | the keys that its scripts use without naming them |
 //! | `pop` | what a blocking pop leaves to the clients that wait |
 //! | `progress` | its replies, and how far each run has come |
@@ -28,6 +29,7 @@ mod commands;
 mod count;
 mod decode;
 mod gets;
+mod list;
 mod others;
 mod pop;
 mod progress;
@@ -41,6 +43,7 @@ pub use commands::{Commands, Draft, Run, Terms};
 pub use count::Counted;
 pub use decode::{Batch, BatchKey, KeyAccess};
 pub use gets::GetReplies;
+pub use list::{LeaderPage, PageWanted};
 pub use others::Outside;
 pub use pop::Served;
 pub use progress::{Progress, count_answered, decode_progress};
@@ -84,16 +87,22 @@ enum Verb {
     Count,
     /// A `Pop` of a client that has not been woken. It needs level 12.
     EarlyPop,
+    /// The page of keys that the leader is to list.
+    List,
 }
 
 impl Verb {
     fn of(number: u8) -> Option<Self> {
         use Verb::{
-            Call, Count, Del, EarlyPop, Get, Guard, Incr, IncrBy, MGet, MSet, Multi, Pop, Set, Text, Versions,
+            Call, Count, Del, EarlyPop, Get, Guard, Incr, IncrBy, List, MGet, MSet, Multi, Pop, Set, Text,
+            Versions,
         };
-        [Get, Set, Incr, IncrBy, MGet, MSet, Del, Call, Multi, Guard, Text, Pop, Versions, Count, EarlyPop]
-            .get(usize::from(number))
-            .copied()
+        [
+            Get, Set, Incr, IncrBy, MGet, MSet, Del, Call, Multi, Guard, Text, Pop, Versions, Count,
+            EarlyPop, List,
+        ]
+        .get(usize::from(number))
+        .copied()
     }
 
     /// The compact encoding of the command with this name, in any case, and this number of arguments, if it has one.
@@ -129,7 +138,8 @@ impl Verb {
             | Verb::Text
             | Verb::Pop
             | Verb::EarlyPop
-            | Verb::Count => false,
+            | Verb::Count
+            | Verb::List => false,
         }
     }
 
@@ -141,7 +151,7 @@ impl Verb {
     /// What this command does with its keys. It is meant only for the common commands that have a compact encoding.
     fn access(self) -> KeyAccess {
         match self {
-            Verb::Get | Verb::MGet | Verb::Guard | Verb::Text | Verb::Versions | Verb::Count => {
+            Verb::Get | Verb::MGet | Verb::Guard | Verb::Text | Verb::Versions | Verb::Count | Verb::List => {
                 KeyAccess::Read
             }
             Verb::Set | Verb::MSet => KeyAccess::Overwrite,
@@ -168,7 +178,8 @@ impl Verb {
             | Verb::Pop
             | Verb::EarlyPop
             | Verb::Versions
-            | Verb::Count => "exec",
+            | Verb::Count
+            | Verb::List => "exec",
         }
     }
 }

@@ -15,7 +15,7 @@ use gtstore_protocol::wire::peer::{KeyFilter, Position};
 use gtstore_values::reply::Reply;
 use gtstore_values::single_key::{EMPTY_KEY, Seen};
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Ask {
     pub(super) database: Database,
     /// The key as it is stored; empty for a transaction, a scan, a flush or a failover.
@@ -23,7 +23,7 @@ pub(super) struct Ask {
     pub(super) what: What,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum What {
     Get {
         is_of_one_copy: bool,
@@ -50,6 +50,12 @@ pub(super) enum What {
         filter: KeyFilter,
         count: u16,
         with_expired: bool,
+    },
+    /// An encoded read for a reserved key, which is sent once. After a refusal the request becomes `otherwise`, in the
+    /// time that is left.
+    Shortcut {
+        encoded: Bytes,
+        otherwise: Box<Ask>,
     },
     /// Replace the database's keyspace by an empty one.
     Flush,
@@ -113,6 +119,12 @@ impl Ask {
     pub(super) fn reserved(database: &Database, key: &Key, action: Action) -> Self {
         let (writes, encoded) = (!action.is_read(), Command::new(Condition::Always, action).encoded());
         Self::new(database, key, What::Reserved { encoded, writes })
+    }
+
+    /// This request, after one attempt to get its answer from a read at an internal key.
+    pub(super) fn after_shortcut(self, key: Key, read: Action) -> Self {
+        let (database, encoded) = (self.database.clone(), Command::new(Condition::Always, read).encoded());
+        Self { database, key, what: What::Shortcut { encoded, otherwise: Box::new(self) } }
     }
 
     /// A request that runs actions on distinct keys in one atomic step. There must be at least one action, and the

@@ -35,7 +35,9 @@ impl Counting {
         let mut groups: BTreeMap<SectorId, Vec<SectorId>> = BTreeMap::new();
         match cx.local.keyspace_of(database).map(|keyspace| cx.local.node.groups_of(keyspace)) {
             Some(group_of) => {
-                self.unasked.drain(..).for_each(|it| groups.entry(group_of(it)).or_default().push(it));
+                for same in std::mem::take(&mut self.unasked).chunk_by(|&a, &b| group_of(a) == group_of(b)) {
+                    groups.entry(group_of(same[0])).or_default().extend_from_slice(same);
+                }
             }
             None => self.listed.extend(self.unasked.drain(..)),
         }

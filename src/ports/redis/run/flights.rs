@@ -192,6 +192,10 @@ impl Flights {
     pub(super) fn refuse(&mut self, id: RequestId, reason: Rejection, time: Option<Stamp>) {
         let Some(at) = self.take_place(id) else { return };
         let flight = &mut self.flights[at];
+        if let What::Shortcut { otherwise, .. } = &flight.ask.what {
+            flight.ask = Ask::clone(otherwise);
+            return self.unsent.push(at);
+        }
         flight.attempts.refuse(reason, time, flight.ask.writes());
         self.refused.push(Refused { at, reason });
     }
@@ -298,7 +302,9 @@ impl Flights {
             return Err(Rejection::Stopping);
         }
         // The node lets this port use reserved keys, so the port itself must refuse a client's key that looks like one.
-        let is_forbidden = keyspace.is_strong() && is_reserved(key) && !matches!(what, What::Reserved { .. });
+        let is_forbidden = keyspace.is_strong()
+            && is_reserved(key)
+            && !matches!(what, What::Reserved { .. } | What::Shortcut { .. });
         if is_forbidden { Err(Rejection::ReservedKey) } else { Ok(keyspace) }
     }
 
@@ -340,7 +346,9 @@ impl Flights {
             What::Put { ref content, ref context, ttl_ms } => {
                 (terms(0), content.clone(), context.as_deref().cloned(), ttl_ms)
             }
-            What::Command { ref encoded, .. } | What::Reserved { ref encoded, .. } => {
+            What::Command { ref encoded, .. }
+            | What::Reserved { ref encoded, .. }
+            | What::Shortcut { ref encoded, .. } => {
                 (terms(0).for_command(), Content::Value(encoded.clone()), None, None)
             }
         };
@@ -380,6 +388,7 @@ mod tests {
     use super::*;
     use gtstore_protocol::ring::KeyspaceSettings;
     use gtstore_protocol::types::{ClientId, ClusterId, Key};
+    use gtstore_protocol::wire::client::Action;
 
     #[test]
     fn a_transaction_in_doubt_is_not_repeated_after_a_flush_of_any_of_its_databases() {
@@ -407,6 +416,23 @@ mod tests {
             table.replace_keyspace(ids[flushed]).unwrap();
             assert_eq!(flights.find_keyspace(0, Some(&table)).is_ok(), is_repeated, "database {flushed}");
         }
+    }
+
+    #[test]
+    fn a_refused_shortcut_becomes_its_request_at_once() {
+        let mut flights = Flights::new(Options {
+            id: ClientId(1),
+            durability: Durability::Os,
+            placement: Placement::Together,
+        });
+        let ask = Ask { database: Database::Numbered(0), key: Key::new(), what: What::Flush };
+        flights.start(ask.after_shortcut("address".into(), Action::Ttl), Owner::Task { id: 0, place: 0 });
+        let (at, id) = (flights.unsent.remove(0), flights.next_id(0));
+        flights.flights[at].id = Some(id);
+
+        flights.refuse(id, Rejection::OutOfMemory, None);
+        assert!(matches!(&flights.flights[at].ask, Ask { key, what: What::Flush, .. } if key.is_empty()));
+        assert_eq!((flights.check_invariants(), flights.unsent), (Ok(()), vec![at]));
     }
 
     #[test]

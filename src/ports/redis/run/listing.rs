@@ -7,6 +7,10 @@
 //! A key that exists during the whole task is met once. Keys that come or go meanwhile may or may not be. A flush whose
 //! deletes have failed says so only after their deadline, since a late delete would drop what its client writes next.
 //!
+//! A page comes from the leader if the database has only one. Otherwise the node gathers it from the owners, and so it
+//! does once the leader has declined. Flushes and scripts always ask the owners, because they write by what they find,
+//! and the leader may answer from a lease.
+//!
 //! DBSIZE first has the leaders [count](super::counting) their keys, and lists only the sectors that they leave over.
 //!
 //! A flush cancels the database's [loans](gtstore_values::loans) before it deletes the keys, so that no element comes
@@ -15,7 +19,7 @@
 use super::ask::{Answer, Ask, What, client_name};
 use super::counting::Counting;
 use super::errors::{FLUSH_UNKNOWN, UNEXPECTED, partly_done, refusal};
-use super::io::Database;
+use super::io::{Database, id_of};
 use super::scripts::need_to_flush;
 use super::task::{Answers, Next, Task, TaskContext};
 use crate::limits::{REDIS_LATE_DELETE_MS, SCAN_PAGES_MAX};
@@ -35,6 +39,7 @@ use gtstore_values::commands::scan::Scan;
 use gtstore_values::commands::{Kind, Lack, glob, reply_too_large};
 use gtstore_values::loans::{Verdict, parse_key};
 use gtstore_values::reply::Reply;
+use gtstore_values::runs::{LeaderPage, PageWanted, address};
 use gtstore_values::single_key::Head;
 use gtstore_values::table::Database as Whole;
 use std::sync::Arc;
@@ -49,6 +54,8 @@ pub(super) struct Listing {
     stage: Stage,
     /// For DBSIZE: the sectors that are not counted yet, unless all keys are listed.
     counting: Option<Counting>,
+    /// Whether the next page may be asked of the leader.
+    asks_leader: bool,
     /// Where the next page begins; `None` after the last page.
     next: Option<Position>,
     /// How many more pages a SCAN may take.
@@ -106,7 +113,8 @@ impl Goal {
 enum Stage {
     New,
     Counting,
-    Paging,
+    /// The page that begins here is asked for.
+    Paging(Position),
     /// Matching a page takes several turns. `rest` is still to be matched, and `unsure` has the matching keys that must
     /// be read.
     Matching {
@@ -130,7 +138,7 @@ impl Task for Listing {
         }
         let has_deleted = matches!(self.goal, Goal::Flush { .. }) && self.listed > 0;
         let mut answers = answers.map_err(if has_deleted { partly_done } else { refusal })?;
-        match std::mem::replace(&mut self.stage, Stage::Paging) {
+        match std::mem::replace(&mut self.stage, Stage::New) {
             Stage::New => return self.begin(cx),
             Stage::Counting => {
                 let (keys, unsure) = self.counting.as_mut().ok_or(UNEXPECTED)?.take(answers)?;
@@ -141,9 +149,14 @@ impl Task for Listing {
                     cx,
                 );
             }
-            Stage::Paging => {
-                let Some(Answer::Page(page)) = answers.pop() else { return Err(UNEXPECTED) };
-                return self.take_page(page, cx);
+            Stage::Paging(from) => {
+                return match answers.pop().ok_or(UNEXPECTED)? {
+                    Answer::Page(page) => {
+                        self.asks_leader = false;
+                        self.take_page(page, cx)
+                    }
+                    answer => self.take_leader_page(from, answer, cx),
+                };
             }
             Stage::Matching { rest, unsure } => return self.filter_page(rest, unsure, cx),
             Stage::Checking(keys) => {
@@ -200,12 +213,13 @@ impl Listing {
             Lack::Size => Goal::Size,
             Lack::Scan(scan) => Goal::Scan(scan),
         };
-        Self { pages_left: usize::MAX, ..Self::towards(database, goal) }
+        Self { pages_left: usize::MAX, asks_leader: false, ..Self::towards(database, goal) }
     }
 
     fn towards(database: Database, goal: Goal) -> Self {
         Self {
             database,
+            asks_leader: matches!(goal, Goal::Scan(_) | Goal::Keys(_) | Goal::Random { .. }),
             goal,
             stage: Stage::New,
             counting: None,
@@ -223,7 +237,7 @@ impl Listing {
 
     fn begin(&mut self, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let sectors = cx.local.table.map_or(1, |table| table.sectors.len().max(1) as u64);
-        Ok(self.ask_page(match &self.goal {
+        let from = match &self.goal {
             Goal::Size if let Some(counting) = Counting::begin(&self.database, cx) => {
                 (self.counting, self.next) = (Some(counting), Some(Position::default()));
                 return Ok(self.go_on(cx));
@@ -243,16 +257,17 @@ impl Listing {
                 return Ok(self.begin_pass(Pass::EarlierLoans, cx));
             }
             Goal::Keys(_) | Goal::Size => Position::default(),
-        }))
+        };
+        Ok(self.ask_page(from, cx))
     }
 
     /// Begins a pass of a flush. Where there can be no loans, only the keys are listed.
     fn begin_pass(&mut self, pass: Pass, cx: &TaskContext<'_>) -> Next {
         self.pass = if may_have_loans(cx) { pass } else { Pass::Keys };
-        self.ask_page(Position::default())
+        self.ask_page(Position::default(), cx)
     }
 
-    fn ask_page(&mut self, from: Position) -> Next {
+    fn ask_page(&mut self, from: Position, cx: &TaskContext<'_>) -> Next {
         let count = match &self.goal {
             Goal::Scan(scan) => u16::try_from(scan.count.saturating_sub(self.listed)).unwrap_or(u16::MAX),
             Goal::Random { .. } => CANDIDATES,
@@ -263,9 +278,41 @@ impl Listing {
             Some(pattern) => filter_of(pattern),
             None => KeyFilter::default(),
         };
+        let shortcut = self
+            .leader_address(from, cx)
+            .map(|key| (key, PageWanted { from, count, filter: filter.clone() }));
         let what = What::Scan { from, filter, count, with_expired: matches!(self.goal, Goal::Flush { .. }) };
-        self.stage = Stage::Paging;
-        Next::Ask(vec![Ask { database: self.database.clone(), key: Key::new(), what }])
+        let ask = Ask { database: self.database.clone(), key: Key::new(), what };
+        self.stage = Stage::Paging(from);
+        Next::Ask(vec![match shortcut {
+            Some((key, wanted)) => ask.after_shortcut(key, wanted.request()),
+            None => ask,
+        }])
+    }
+
+    /// The reserved key at which the leader is asked for a page, unless the owners must be asked.
+    fn leader_address(&self, from: Position, cx: &TaskContext<'_>) -> Option<Key> {
+        let table = cx.local.table.filter(|table| self.asks_leader && table.level >= Level::TWELVE)?;
+        let keyspace = cx.local.keyspace_of(&self.database).filter(|&id| table.has_one_leader(id))?;
+        let group = cx.local.node.groups_of(keyspace)(from.sector);
+        // A listing is a read, which keeps no receipt. So it can share its address with any batch.
+        Some(address(group, cx.sectors(), id_of(cx.local.node), 0))
+    }
+
+    fn take_leader_page(
+        &mut self,
+        from: Position,
+        answer: Answer,
+        cx: &TaskContext<'_>,
+    ) -> Result<Next, Reply> {
+        let LeaderPage { sure, unsure, next } =
+            answer.decoded(LeaderPage::decode).map_err(refusal)?.ok_or(UNEXPECTED)?;
+        if next == Some(from) {
+            self.asks_leader = false;
+            return Ok(self.ask_page(from, cx));
+        }
+        let listed = |keys: Vec<Key>, is_sure| keys.into_iter().map(move |key| ListedKey { key, is_sure });
+        self.take_page(KeyPage { keys: listed(sure, true).chain(listed(unsure, false)).collect(), next }, cx)
     }
 
     fn take_page(&mut self, mut page: KeyPage, cx: &TaskContext<'_>) -> Result<Next, Reply> {
@@ -370,7 +417,7 @@ impl Listing {
             Goal::Keys(_) | Goal::Size | Goal::Flush { .. } => false,
         };
         if let Some(next) = self.next.filter(|_| !is_enough) {
-            return self.ask_page(next);
+            return self.ask_page(next, cx);
         }
         let mut names = std::mem::take(&mut self.names);
         Next::Done(match self.goal {
@@ -381,7 +428,7 @@ impl Listing {
             Goal::Random { has_wrapped: true } => Reply::Nil,
             Goal::Random { has_wrapped: false } => {
                 self.goal = Goal::Random { has_wrapped: true };
-                return self.ask_page(Position::default());
+                return self.ask_page(Position::default(), cx);
             }
             Goal::Flush { .. } if self.pass == Pass::EarlierLoans => return self.begin_pass(Pass::Keys, cx),
             Goal::Flush { .. } if self.pass == Pass::Keys && may_have_loans(cx) => {

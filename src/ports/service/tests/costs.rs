@@ -199,3 +199,60 @@ fn a_key_that_does_not_match_a_pattern_stays_at_its_owners() {
         assert_eq!(run(&mut stage, "DBSIZE"), ":3001");
     }
 }
+
+/// A database of 64 sectors that is kept together, and has the keys `key:0` to `key:99`.
+fn together(level: Level) -> Stage {
+    let mut stage = Stage::with(3, options(""), |table| {
+        table.level = level;
+        table.sectors = vec![table.sectors[0].clone(); 64];
+        table.homes.now.insert(DATABASE, SectorId(0));
+    });
+    add_keys(&mut stage, 0..100);
+    stage.pass(3000);
+    stage
+}
+
+/// The keys of a whole SCAN, sorted.
+fn scan(stage: &mut Stage) -> Vec<String> {
+    let (mut cursor, mut keys) = ("0".to_owned(), Vec::new());
+    loop {
+        let reply = run(stage, &format!("SCAN {cursor} COUNT 7"));
+        let words = Vec::from_iter(reply.split_whitespace().map(str::to_owned));
+        keys.extend_from_slice(&words[3..]);
+        cursor.clone_from(&words[1]);
+        if cursor == "0" {
+            keys.sort();
+            return keys;
+        }
+    }
+}
+
+#[test]
+fn only_the_leader_lists_a_database_that_is_kept_together_once_the_upgrade_is_finished() {
+    let [new, old] = [Level::NEWEST, Level::ELEVEN].map(|level| {
+        let mut stage = together(level);
+        assert_eq!(run(&mut stage, "KEYS *:99"), "*1 key:99");
+        assert!(run(&mut stage, "KEYS key:1?").starts_with("*10 "));
+        assert!(run(&mut stage, "RANDOMKEY").starts_with("key:"));
+        let keys = scan(&mut stage);
+        assert_eq!(stage.cluster.listed_bytes == 0, level == Level::NEWEST);
+        keys
+    });
+    assert_eq!((new.len(), new), (100, old));
+}
+
+#[test]
+fn the_owners_list_the_sectors_in_which_a_new_leader_has_missed_writes() {
+    let mut stage = together(Level::NEWEST);
+    stage.cluster.connect(&[1, 3]);
+    add_keys(&mut stage, 100..103);
+    stage.cluster.repairs = false;
+    // Node 3 merges the frame meanwhile, so the next leader does not find it.
+    stage.pass(100);
+    stage.cluster.kill(1);
+    stage.cluster.connect(&[2, 3]);
+    stage.pass(3000);
+    assert!(run(&mut stage, "KEYS *").starts_with("*103 "));
+    assert_eq!(scan(&mut stage).len(), 103);
+    assert!(stage.cluster.listed_bytes > 0);
+}

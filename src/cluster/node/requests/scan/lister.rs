@@ -12,7 +12,9 @@ use gtstore_protocol::types::{Epoch, Key, KeyspaceId, SectorId, Shard, WallMs};
 use gtstore_protocol::wire::peer::{Address, CopyPage, KeyCopy, KeyFilter, Position, Refusal, Scan};
 use gtstore_values::commands::glob;
 use gtstore_values::register::{is_pinned, is_reserved};
+use gtstore_values::runs::{LeaderPage, PageWanted};
 use gtstore_values::single_key::EMPTY_KEY;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An upper bound, in practice, on the number of keys in one sector that have the same 32-bit hash.
 const SAME_TAG_KEYS: usize = 64;
@@ -51,6 +53,20 @@ struct Filling<'a> {
     /// The number of keys with the prefix that were met. `found` counts those that may have a value.
     looked: usize,
     found: usize,
+}
+
+/// A page that a leader fills for sectors whose keys it can speak for, so that no other copy is needed.
+pub struct LeaderLister<'a> {
+    filling: Filling<'a>,
+    search: Search<'a>,
+}
+
+/// What a page has found in one shard.
+struct Walked {
+    /// The search has passed all of the shard, and has met no keys but tombstones and internal ones.
+    is_empty: bool,
+    /// Dead keys were left out.
+    is_abridged: bool,
 }
 
 impl Lister {
@@ -93,11 +109,11 @@ impl Lister {
             {
                 filling.push_digest(shard, root, env);
             } else {
-                let is_resumed = sector == scan.from.sector && scan.from.tag > 0;
-                env.replica.engine.prepare_search(shard, &mut search, is_resumed);
+                let Walked { is_empty, is_abridged } = filling.add(shard, &mut search, env);
+                filling.push_digest(shard, if is_abridged { root } else { 0 }, env);
                 // A page with a prefix has not seen the shard's other keys.
                 let is_whole = prefix.is_empty() || env.is_planted(Mutant::EmptiedByPrefix);
-                if filling.add(shard, root, &mut search, env) && is_whole {
+                if is_empty && is_abridged && is_whole {
                     *self.emptied.slot(shard) = Some(root);
                 }
             }
@@ -117,6 +133,52 @@ impl Lister {
     }
 }
 
+impl<'a> LeaderLister<'a> {
+    pub fn new(
+        keyspace: KeyspaceId,
+        &PageWanted { from, count, ref filter }: &'a PageWanted,
+        env: &Env,
+    ) -> Self {
+        let scan = Scan { keyspace, from, count, with_expired: false };
+        // A chosen write is durable on a majority, however far this node's disk has come.
+        let filling = Filling { durable_end: u64::MAX, ..Filling::new(scan, false, &filter.pattern, env) };
+        Self { search: Search::new(&filter.prefix, filling.count), filling }
+    }
+
+    /// Adds a sector's keys until the page is full.
+    #[inline]
+    pub fn add(&mut self, sector: SectorId, env: &mut Env) {
+        let shard = (self.filling.scan.keyspace, sector);
+        if self.search.is_spent() {
+            self.end_at(sector);
+        } else if env.replica.engine.count(shard) > 0 {
+            self.filling.add(shard, &mut self.search, env);
+        }
+    }
+
+    /// Leaves this sector and the later ones to the next page.
+    pub fn end_at(&mut self, sector: SectorId) {
+        self.filling.page.next = Some(self.filling.scan.from.max(Position { sector, tag: 0 }));
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.filling.page.next.is_some()
+    }
+
+    /// Returns the page, on which the keys that are `in_flight` are unsure, whatever is stored for them.
+    pub fn finish(mut self, in_flight: &BTreeMap<SectorId, Vec<Key>>, table: &Table) -> LeaderPage {
+        let in_flight = in_flight.values().flatten().map(|key| &key[..]);
+        let in_flight: BTreeSet<_> = in_flight.filter(|key| key.starts_with(self.search.prefix())).collect();
+        self.filling.page.keys.retain(|copy| !in_flight.contains(&copy.key[..]));
+        self.filling.add_unsure(table, in_flight.into_iter());
+        let mut page = LeaderPage { next: self.filling.page.next, ..LeaderPage::default() };
+        for KeyCopy { key, dot, .. } in self.filling.page.keys {
+            if dot.is_some() { &mut page.sure } else { &mut page.unsure }.push(key);
+        }
+        page
+    }
+}
+
 impl<'a> Filling<'a> {
     fn new(scan: Scan, with_dead: bool, pattern: &'a [u8], env: &Env) -> Self {
         Self {
@@ -133,10 +195,10 @@ impl<'a> Filling<'a> {
         }
     }
 
-    /// Adds a shard's keys until the page is full. Returns whether the search has found tombstones in all of the shard,
-    /// and no other keys.
-    fn add(&mut self, shard: Shard, root: u64, search: &mut Search<'_>, env: &Env) -> bool {
+    /// Adds a shard's keys until the page is full.
+    fn add(&mut self, shard: Shard, search: &mut Search<'_>, env: &mut Env) -> Walked {
         let first = if shard.1 == self.scan.from.sector { self.scan.from.tag } else { 0 };
+        env.replica.engine.prepare_search(shard, search, first > 0);
         let Self { count, now, durable_end, .. } = *self;
         let (mut last, mut is_empty, mut is_abridged) = (None, first == 0, false);
         for Met { tag, key, outline } in env.replica.engine.matching(shard, (first, b""), search) {
@@ -175,8 +237,7 @@ impl<'a> Filling<'a> {
                 is_abridged = true;
             }
         }
-        self.push_digest(shard, if is_abridged { root } else { 0 }, env);
-        is_empty && is_abridged
+        Walked { is_empty, is_abridged }
     }
 
     fn matches(&mut self, key: &[u8]) -> bool {

@@ -1,4 +1,5 @@
 //! Gathers one page of a keyspace's keys from the copies of their owners (`docs/design/redis.md`, "Listing keys").
+//! It serves the listings that no single leader answers.
 //!
 //! ```text
 //! a Scan to each node --the replies cover a majority of each sector's owners--> merged page
@@ -11,7 +12,7 @@
 
 mod lister;
 
-pub use lister::{KeyCount, Lister, count_keys, estimate_keys, keys_in_slot};
+pub use lister::{KeyCount, LeaderLister, Lister, count_keys, estimate_keys, keys_in_slot};
 
 use super::request::{Request, Step};
 use crate::env::Env;

@@ -19,6 +19,7 @@ use crate::env::Env;
 use crate::io::Lane;
 use crate::limits::{ELECTION_PAUSE_MS, ELECTION_PAUSE_ROUNDS};
 use crate::view::View;
+use gtstore_engine::Votes;
 use gtstore_engine::shard_map::ShardMap;
 use gtstore_protocol::limits::{REQUEST_TTL_MS, STUCK_MS};
 use gtstore_protocol::mutant::Mutant;
@@ -156,9 +157,39 @@ impl Leads {
         self.all.get(&shard).is_some_and(Lead::is_active)
     }
 
+    /// Looks up the shards of a keyspace in which this node has won the term that it has promised, and still has the
+    /// same owners and a sound copy. It gives their leads and votes. What they have in common is found only once.
     #[inline]
-    pub(super) fn get(&self, shard: Shard) -> Option<&Lead> {
-        self.all.get(&shard)
+    pub(super) fn won<'a>(
+        &'a self,
+        keyspace: KeyspaceId,
+        env: &'a Env,
+    ) -> impl Fn(SectorId) -> Option<(&'a Lead, Votes)> {
+        let (lead_of, votes_of) = (self.all.of(keyspace), env.replica.engine.votes_of(keyspace));
+        let routes = env.base.view.routes_of(keyspace);
+        move |sector| {
+            let (lead, votes) = (lead_of(sector)?, votes_of(sector));
+            let has_won = lead.serving() == Some(votes.promised)
+                && lead.place.conf_epoch == routes.of(sector).conf_epoch
+                && !env.replica.withholds((keyspace, sector));
+            has_won.then_some((lead, votes))
+        }
+    }
+
+    /// Tells for the sectors of the group of `home` whether this node can speak for all their keys at once: it serves
+    /// them, and has had a checkpoint in its term. Each stored state is then chosen, or is in flight.
+    #[inline]
+    pub fn knows_all_keys<'a>(&'a self, home: Shard, env: &'a Env) -> impl Fn(SectorId) -> bool {
+        let (won, routes) = (self.won(home.0, env), env.base.view.routes_of(home.0));
+        let (group, may_refuse) = (routes.of(home.1).group, env.refuses_any(home.0));
+        move |sector| {
+            won(sector).is_some_and(|(lead, votes)| {
+                !lead.is_deciding()
+                    && (votes.floor.term() == votes.promised || env.is_planted(Mutant::CountBeforeCheckpoint))
+                    && routes.of(sector).group == group
+                    && !(may_refuse && env.refuses((home.0, sector)))
+            })
+        }
     }
 
     pub(super) fn leases(&mut self) -> impl Iterator<Item = (Shard, Lease)> {
@@ -316,12 +347,6 @@ impl Lead {
     pub fn serving(&self) -> Option<Term> {
         let is_early = matches!(self.phase, Phase::Following(_) | Phase::Electing | Phase::Settling);
         (!is_early).then(|| self.ballot.term())
-    }
-
-    /// Whether this node has been elected in this term, which goes on under the same owners.
-    #[inline]
-    pub(super) fn has_won(&self, term: Term, view: &View) -> bool {
-        self.serving() == Some(term) && view.is_current(self.place)
     }
 
     /// Notes that an owner holds a proposal of this term, or has recalled its lease. This node resigns unless its own

@@ -71,7 +71,7 @@ impl Leads {
     #[inline]
     pub fn has_lease(&self, shard: Shard, now: Instant, env: &Env) -> bool {
         may_lease(shard.0, env)
-            && self.lease_of(shard, env).is_some_and(|(lease, term)| lease.holds(term, now, env))
+            && self.leases_of(shard.0, env)(shard.1).is_some_and(|(lease, term)| lease.holds(term, now, env))
     }
 
     #[inline]
@@ -82,7 +82,9 @@ impl Leads {
     /// Asks for the leases that reads have found due.
     pub fn renew_leases(&mut self, rounds: &mut Rounds, env: &mut Env) {
         while let Some(shard) = self.leasing.due.pop() {
-            if self.lease_of(shard, env).is_some_and(|(lease, term)| lease.is_due(term, env.now())) {
+            if self.leases_of(shard.0, env)(shard.1)
+                .is_some_and(|(lease, term)| lease.is_due(term, env.now()))
+            {
                 self.ask_for_leases(shard, rounds, env);
             }
         }
@@ -126,39 +128,47 @@ impl Leads {
 
     fn check_leases(&mut self, keyspace: KeyspaceId, sectors: &[SectorId], env: &Env) -> bool {
         let (mut are_held, mut due) = (true, None);
+        let lease_of = self.leases_of(keyspace, env);
         for &sector in sectors {
-            let Some((lease, term)) = self.lease_of((keyspace, sector), env) else { return false };
+            let Some((lease, term)) = lease_of(sector) else { return false };
             are_held &= lease.holds(term, env.now(), env);
             if lease.is_due(term, env.now()) {
                 due = Some((keyspace, sector));
             }
         }
+        drop(lease_of);
         self.leasing.due.extend(due);
         are_held
             || env.is_planted(Mutant::LeaseWholeGroup)
                 && self.leases().any(|(shard, lease)| shard.0 == keyspace && env.now() < lease.until)
     }
 
-    /// A shard's lease and this node's term, if this node would confirm that term itself. It grants itself nothing, so
-    /// its lease ends as soon as it promises a later term.
+    /// Looks up a shard's lease and this node's term, if this node would confirm that term itself. It grants itself
+    /// nothing, so its lease ends as soon as it promises a later term.
     #[inline]
-    fn lease_of(&self, shard: Shard, env: &Env) -> Option<(Lease, Term)> {
-        let term = env.replica.engine.votes(shard).promised;
-        let lead = self.get(shard).filter(|lead| lead.has_won(term, &env.base.view))?;
-        (!env.replica.withholds(shard)).then_some((lead.lease, term))
+    fn leases_of<'a>(
+        &'a self,
+        keyspace: KeyspaceId,
+        env: &'a Env,
+    ) -> impl Fn(SectorId) -> Option<(Lease, Term)> {
+        let won = self.won(keyspace, env);
+        move |sector| won(sector).map(|(lead, votes)| (lead.lease, votes.promised))
     }
 
     /// Asks for the leases of all shards with the owners of `home`, since the next read may be of any of them. Those
     /// that are not due yet come along if they soon will be, so that all end up in one round.
     fn ask_for_leases(&mut self, home: Shard, rounds: &mut Rounds, env: &mut Env) {
         let (keyspace, now, routes) = (home.0, env.now(), env.base.view.routes_of(home.0));
-        let (owners, soon, mut shards) =
-            (routes.of(home.1).owners, now.after_ms(LEASE_RENEW_MS / 2), Vec::new());
+        let (owners, soon) = (routes.of(home.1).owners, now.after_ms(LEASE_RENEW_MS / 2));
+        let lease_of = self.leases_of(keyspace, env);
         let sectors = env.table().into_iter().flat_map(|table| table.sector_ids());
-        for sector in sectors.filter(|&sector| routes.of(sector).owners == owners) {
-            let due =
-                self.lease_of((keyspace, sector), env).filter(|(lease, term)| lease.is_due(*term, soon));
-            let Some((lease, term)) = due else { continue };
+        let due: Vec<_> = sectors
+            .filter(|&sector| routes.of(sector).owners == owners)
+            .filter_map(move |sector| Some((sector, lease_of(sector)?)))
+            .filter(|(_, (lease, term))| lease.is_due(*term, soon))
+            .collect();
+        let mut shards = Vec::with_capacity(due.len());
+        for (sector, (lease, term)) in due {
             let until = if lease.holds(term, env.now(), env) { lease.until } else { Instant(0) };
             let lead = self.of((keyspace, sector), env);
             lead.lease = Lease { term, asked_at: now, until };

@@ -48,6 +48,11 @@ impl Leader {
             call.keep(Ran::Replied { replies: counted.encoded(), is_new: false }, rules);
             return Ok(Needs::Confirmation(sectors));
         }
+        if let Some(wanted) = batch.page_wanted().filter(|_| !writes) {
+            let (page, sectors) = self.list_keys(wanted, scope.home, env);
+            call.keep(Ran::Replied { replies: page.encoded(), is_new: false }, rules);
+            return Ok(Needs::Confirmation(sectors));
+        }
         if !writes && let Some((replies, sectors)) = self.answer_gets(batch, scope.home, rules, env) {
             let timings = call.stop_timing(address, env);
             call.keep_timed(replies, timings, rules, env);

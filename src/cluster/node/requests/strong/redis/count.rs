@@ -1,10 +1,12 @@
-//! Counts the keys of a group's sectors from the leader's index, for DBSIZE (`docs/design/redis.md`, "Counting keys").
+//! Counts and lists the keys of a group's sectors from the leader's index (`docs/design/redis.md`, "Listing keys" and
+//! "Counting keys").
 //!
-//! A count is a read of all keys at once, and has the rules of a read. The sector must have had a checkpoint in the
-//! leader's term, a key in an undecided proposal is not trusted, and a majority confirms the term afterwards.
+//! Both read many keys at once, and have the rules of a read. The sector must have had a checkpoint in the leader's
+//! term, a key in an undecided proposal is not trusted, and a majority or a lease confirms the term afterwards.
 
 use crate::env::Env;
-use crate::limits::COUNT_LOOKS_MAX;
+use crate::limits::{COUNT_LOOKS_MAX, LISTED_SECTORS_AT_ONCE};
+use crate::requests::scan::LeaderLister;
 use crate::requests::strong::jobs::cell::State;
 use crate::requests::strong::jobs::job::Later;
 use crate::requests::strong::jobs::leader::{Leader, Sectors, wait_for_time};
@@ -12,8 +14,8 @@ use gtstore_protocol::limits::SCAN_KEYS_MAX;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
 use gtstore_values::register::{Rules, is_reserved};
-use gtstore_values::runs::Counted;
-use smallvec::smallvec;
+use gtstore_values::runs::{Counted, LeaderPage, PageWanted};
+use smallvec::{SmallVec, smallvec};
 use std::collections::BTreeMap;
 
 /// What has become of one sector.
@@ -34,6 +36,32 @@ struct Counting {
     looks: usize,
 }
 
+impl Counting {
+    /// Counts a shard whose keys the leader can speak for.
+    #[inline]
+    fn add(&mut self, shard: Shard, rules: &Rules, env: &mut Env) -> Result<Fate, Later> {
+        let Self { reply, in_flight, looks } = self;
+        if !rules.has_time() && env.replica.engine.weight(shard).expiring_keys > 0 {
+            return Err(wait_for_time());
+        }
+        if reply.unsure.len() >= SCAN_KEYS_MAX.into() {
+            return Ok(Fate::Deferred);
+        }
+        let (engine, unsure) = (&mut env.replica.engine, in_flight.remove(&shard.1).unwrap_or_default());
+        Ok(match engine.live_keys(shard, rules.time.earliest, unsure, looks) {
+            Some(live) if live.unsure.len() <= SCAN_KEYS_MAX.into() => {
+                reply.keys += live.count;
+                if !live.unsure.is_empty() && !env.is_planted(Mutant::CountWithoutUnsure) {
+                    reply.unsure.extend(live.unsure);
+                }
+                Fate::Counted
+            }
+            None if engine.count(shard) <= COUNT_LOOKS_MAX as u64 => Fate::Deferred,
+            Some(_) | None => Fate::Listed,
+        })
+    }
+}
+
 impl Leader {
     /// The reply to a count that was sent to the shard `home`, and the sectors in which a majority must confirm it. It
     /// waits only if it could settle no sector, because some sector of a busy database is always in a checkpoint.
@@ -46,9 +74,15 @@ impl Leader {
     ) -> Result<(Counted, Sectors), Later> {
         let in_flight = self.keys_in_flight(home.0, env);
         let mut counting = Counting { reply: Counted::default(), in_flight, looks: COUNT_LOOKS_MAX };
-        let (mut counted, mut wait): (Sectors, _) = (smallvec![], None);
-        for &sector in sectors {
-            match self.count_sector(&mut counting, sector, home, rules, env) {
+        let (mut counted, mut wait) = (Sectors::with_capacity(sectors.len() + 1), None);
+        let are_known: Vec<bool> =
+            sectors.iter().copied().map(self.leads.knows_all_keys(home, env)).collect();
+        for (&sector, is_known) in sectors.iter().zip(are_known) {
+            let fate = match is_known {
+                true => counting.add((home.0, sector), rules, env),
+                false => self.await_term(sector, home, env).map(|()| Fate::Listed),
+            };
+            match fate {
                 Ok(Fate::Counted) => counted.push(sector),
                 Ok(Fate::Deferred) => counting.reply.later.push(sector),
                 Ok(Fate::Listed) | Err(Later::Never) => counting.reply.listed.push(sector),
@@ -65,44 +99,44 @@ impl Leader {
         Ok((counting.reply, counted))
     }
 
-    fn count_sector(
-        &mut self,
-        Counting { reply, in_flight, looks }: &mut Counting,
-        sector: SectorId,
-        home: Shard,
-        rules: &Rules,
-        env: &mut Env,
-    ) -> Result<Fate, Later> {
+    /// The reply to a request for a page that was sent to the shard `home`, and the sectors in which a majority must
+    /// confirm it. It never waits: the page ends at the first sector whose keys this node cannot speak for.
+    pub(super) fn list_keys(&self, wanted: &PageWanted, home: Shard, env: &mut Env) -> (LeaderPage, Sectors) {
+        let (mut lister, mut listed) = (LeaderLister::new(home.0, wanted, env), Sectors::new());
+        // A listing of a keyspace that may have lost keys is refused as a whole, which is left to the owners.
+        let Some(table) = env.table().filter(|_| !env.refuses_any(home.0)).cloned() else {
+            return (LeaderPage { next: Some(wanted.from), ..LeaderPage::default() }, smallvec![home.1]);
+        };
+        let mut sectors = table.sector_ids().skip(wanted.from.sector.0.into()).peekable();
+        while !lister.has_ended()
+            && let Some(&first) = sectors.peek()
+        {
+            let knows = self.leads.knows_all_keys(home, env);
+            let known = std::iter::from_fn(|| sectors.next_if(|&sector| knows(sector)));
+            let known: SmallVec<[_; LISTED_SECTORS_AT_ONCE]> = known.take(LISTED_SECTORS_AT_ONCE).collect();
+            drop(knows);
+            if known.is_empty() {
+                lister.end_at(first);
+            }
+            for sector in known {
+                if !lister.has_ended() {
+                    lister.add(sector, env);
+                    listed.push(sector);
+                }
+            }
+        }
+        listed.push(home.1);
+        (lister.finish(&self.keys_in_flight(home.0, env), &table), listed)
+    }
+
+    /// Fails with what a sector of the group of `home` waits for, if it is in an election or a checkpoint.
+    fn await_term(&mut self, sector: SectorId, home: Shard, env: &mut Env) -> Result<(), Later> {
         let (shard, routes) = ((home.0, sector), env.base.view.routes_of(home.0));
         let exists = env.table().is_some_and(|table| usize::from(sector.0) < table.sectors.len());
         if !exists || routes.of(sector).group != routes.of(home.1).group || env.refuses(shard) {
-            return Ok(Fate::Listed);
+            return Ok(());
         }
-        let term = self.stand(shard, env)?;
-        if env.replica.engine.votes(shard).floor.term() != term
-            && !env.is_planted(Mutant::CountBeforeCheckpoint)
-        {
-            return Ok(Fate::Listed);
-        }
-        if !rules.has_time() && env.replica.engine.weight(shard).expiring_keys > 0 {
-            return Err(wait_for_time());
-        }
-        if reply.unsure.len() >= SCAN_KEYS_MAX.into() {
-            return Ok(Fate::Deferred);
-        }
-        let (engine, unsure) = (&mut env.replica.engine, in_flight.remove(&sector).unwrap_or_default());
-        Ok(match engine.live_keys(shard, rules.time.earliest, unsure, looks) {
-            Some(live) if live.unsure.len() <= SCAN_KEYS_MAX.into() => {
-                reply.keys += live.count;
-                reply.unsure.extend(live.unsure);
-                if env.is_planted(Mutant::CountWithoutUnsure) {
-                    reply.unsure.clear();
-                }
-                Fate::Counted
-            }
-            None if engine.count(shard) <= COUNT_LOOKS_MAX as u64 => Fate::Deferred,
-            Some(_) | None => Fate::Listed,
-        })
+        self.stand(shard, env).map(drop)
     }
 
     /// The clients' keys that are stored in a state which is proposed and undecided. The keys of a held frame are not

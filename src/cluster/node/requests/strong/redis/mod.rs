@@ -5,7 +5,7 @@
 //! | [`batch`] | running a batch of Redis commands as one job |
 //! | [`gets`] | the fast way for a batch of GETs |
 //! | [`timing`] | reporting how long a batch's commands have run |
-//! | [`count`] | counting keys, for DBSIZE |
+//! | [`count`] | counting and listing keys |
 //! | [`marks`] | WATCH without a round |
 //! | [`long`] | the batches that need a long step |
 //! | [`replies`] | keeping long replies for a retry |
