@@ -240,6 +240,8 @@ pub(crate) const SKETCH_COUNTS_MAX: usize = 4096;
 /// Most keys that a leader walks for one count of keys, which takes about two milliseconds. The other sectors are asked
 /// for again, and a sector that has more keys and needs a walk is listed instead.
 pub(crate) const COUNT_LOOKS_MAX: usize = 32_768;
+/// Most keys of a database that a node samples for INFO in the shards that it does not lead.
+pub(crate) const FOLLOWED_LOOKS_MAX: usize = 256;
 /// The sectors that a leader checks at once for a page of keys. A page of a SCAN seldom needs more.
 pub(crate) const LISTED_SECTORS_AT_ONCE: usize = 32;
 /// The steps of matching a pattern at which a page of a key listing ends, which take a few milliseconds.

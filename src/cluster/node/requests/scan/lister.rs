@@ -1,7 +1,7 @@
 //! Lists and counts the keys of this node's own copies, from the index alone and a bounded number at a time.
 
 use crate::env::Env;
-use crate::limits::{SCAN_MATCH_STEPS_MAX, SLOT_LOOKED_MAX};
+use crate::limits::{FOLLOWED_LOOKS_MAX, SCAN_MATCH_STEPS_MAX, SLOT_LOOKED_MAX};
 use crate::traffic::scaled;
 use gtstore_engine::shard_map::ShardMap;
 use gtstore_engine::{Kind, Met, Outline, Search};
@@ -335,12 +335,19 @@ pub fn estimate_keys(keyspace: KeyspaceId, env: &Env) -> u64 {
     keys * stored / u64::max(looked, 1) * sectors / shards.len().max(1) as u64
 }
 
-/// The keys of a strong keyspace in the shards that this node leads, and in its other copies.
+/// The keys of a strong keyspace in the shards that this node leads, and in its other copies. Those get few of the
+/// `looks`, because they count only while a leader is missing.
 pub fn count_keys(keyspace: KeyspaceId, looks: usize, env: &Env) -> [KeyCount; 2] {
-    let is_whole = |&shard: &Shard| env.base.view.route_of(shard).is_holder && !env.replica.withholds(shard);
-    let shards = owned((keyspace, SectorId(0)), env).filter(is_whole);
-    let (led, followed): (Vec<_>, Vec<_>) = shards.partition(|&shard| env.leader_of(shard) == Some(env.me()));
-    [led, followed].map(|shards| count_in(&shards, looks, env))
+    let (Some(table), routes) = (env.table(), env.base.view.routes_of(keyspace)) else {
+        return Default::default();
+    };
+    let shards = table.sector_ids().filter(|&sector| routes.of(sector).is_holder).map(|it| (keyspace, it));
+    let is_led = |shard| env.leader_of(shard) == Some(env.me());
+    let leads_all = table.has_one_leader(keyspace).then(|| is_led((keyspace, SectorId(0))));
+    let (led, followed): (Vec<_>, Vec<_>) = shards
+        .filter(|&shard| !env.replica.withholds(shard))
+        .partition(|&shard| leads_all.unwrap_or_else(|| is_led(shard)));
+    [count_in(&led, looks, env), count_in(&followed, looks.min(FOLLOWED_LOOKS_MAX), env)]
 }
 
 /// The index has exact counts, but they include the expired keys that await their removal. A sample of about `looks`
@@ -372,8 +379,15 @@ fn sample<'a>(
 ) -> (u64, impl Iterator<Item = (State, Option<WallMs>)> + 'a) {
     let (engine, now) = (&env.replica.engine, shards.first().and_then(|shard| time_of(shard.0, env)));
     let stored: u64 = shards.iter().map(|&shard| engine.count(shard)).sum();
-    let sample = shards.iter().flat_map(move |&shard| {
-        let share = (engine.count(shard) * looks as u64).div_ceil(stored.max(1));
+    let (mut passed, mut taken) = (0, 0);
+    // The shares are rounded together, so that a small sample skips most shards.
+    let shares = shards.iter().filter_map(move |&shard| {
+        passed += engine.count(shard);
+        let share = (passed * looks as u64).div_ceil(stored.max(1)) - taken;
+        taken += share;
+        (share > 0).then_some((shard, share))
+    });
+    let sample = shares.flat_map(move |(shard, share)| {
         engine.walk_from(shard, 0).take(share as usize).map(move |(_, key, outline)| {
             (state_of(shard.0, key, &outline, now, env), outline.winner().and_then(|it| it.expiry))
         })
