@@ -45,8 +45,8 @@ impl Node {
         }
     }
 
-    /// The keys of a strong keyspace in the shards that this node leads, and in its other copies. It looks at about
-    /// `looks` keys of each.
+    /// The keys of a strong keyspace in the shards that this node leads, and in its other copies. It looks at no more
+    /// than about `looks` keys of each.
     #[must_use]
     pub fn count_keys(&self, keyspace: KeyspaceId, looks: usize) -> [KeyCount; 2] {
         count_keys(keyspace, looks, &self.env)

@@ -17,7 +17,7 @@ pub(super) struct WindingDown {
     since: Option<Instant>,
     /// Whether the peers have been told of the stop.
     pub(super) is_announced: bool,
-    /// The peers that have not answered that. A process that ends can lose the bytes that it has not delivered yet.
+    /// The peers that have not answered the announcement. A process that ends can lose what it has just sent.
     uninformed: Vec<NodeId>,
     /// Whether some strong shard will have no majority once the peers that have announced their stop are gone.
     loses_majority: bool,

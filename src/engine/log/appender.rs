@@ -2,7 +2,7 @@
 //! which disk requests are written and synced.
 //!
 //! A turn's records are one batch, unless they fill a segment. The rest then goes to the next segment, in another
-//! batch. A segment of any size could have more live bytes than a full disk has space to rewrite.
+//! batch. A segment of unbounded size could have more live bytes than a full disk has space to rewrite.
 
 use super::record::{Record, write_record};
 use crate::limits::WAITING_BYTES_MAX;

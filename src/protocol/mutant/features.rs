@@ -65,7 +65,7 @@ macro_rules! with_feature_bugs {
         /// An owner that logs an adopted frame keeps the original too, so each failed recovery leaves another copy.
         KeepAdoptedOriginal,
         /// An owner gives a frame that it holds the ballots of its adoption in memory alone.
-        RenewInMemory,
+        AdoptInMemory,
         /// An owner needs space for a chosen frame whose registers it has stored already.
         ChargeStoredFrame,
         /// Dead keys are removed whatever is free, and the records of their removal fill the disk.

@@ -230,6 +230,8 @@ macro_rules! with_strong_bugs {
         CountBeforeCheckpoint,
         /// A leader counts or lists a key by a write that no majority has accepted yet.
         CountInFlight,
+        /// A leader takes a key for expired although a held frame has renewed its TTL in time.
+        CountPastRenewal,
         /// The keys that a leader is not sure of, such as locked ones, are left out of its count.
         CountWithoutUnsure,
         /// A leader answers PFCOUNT with the count that it has kept, although the sketch has changed since.

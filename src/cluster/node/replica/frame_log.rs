@@ -2,16 +2,17 @@
 //!
 //! Usually its registers are [staged](Engine::stage) as the records that their keys will have, so that merging it logs
 //! next to nothing. The shelf then has only a *summary*. A frame is on the shelf whole, in chunks that fit a record, if
-//! it is large or adopted, if it outlives the log's open segment, and in a cluster below level 11.
+//! it is large, if this node first gets it as an adopted one, if it outlives the log's open segment, and in a cluster
+//! below level 11.
 //!
-//! From level 12 on, a frame that is held already stays in its slot when a new leader adopts it. The slot gets a
-//! *renewal*, which has the new epoch and ballots as a frame with one empty key for each sector.
+//! From level 12 on, a frame that is held already stays in its slot when a new leader adopts it. The slot gets an
+//! *adoption record*, which has the new epoch and ballots as a frame with one empty key for each sector.
 //!
 //! ```text
 //!           key                      stamp                 value
 //! summary   | slot u32 |             0                     | staged range | reads come first u8 | frame of the reads |
 //! chunk     | slot u32 | chunk u8 |  the frame's length    its bytes from chunk * CHUNK_BYTES on
-//! renewal   | slot u32 | 0 u16 |     0                     frame of the ballots
+//! adoption  | slot u32 | 0 u16 |     0                     frame of the ballots
 //! ```
 //! Slots are used again, because the log remembers each key that it was told to forget.
 
@@ -43,11 +44,11 @@ pub(super) struct Logged {
     pub(super) slot: u32,
     /// The records of its registers; `None` if the frame is on the shelf whole.
     pub(super) staged: Option<Staged>,
-    /// Whether the slot has a renewal, whose ballots replace those of the other records.
-    pub(super) is_renewed: bool,
+    /// Whether the slot has an adoption record, whose ballots replace those of the other records.
+    pub(super) has_adoption: bool,
 }
 
-/// A summary, a chunk or a renewal, as it is read from the log.
+/// A summary, a chunk or an adoption record, as it is read from the log.
 struct Piece {
     name: Key,
     stamp: Stamp,
@@ -70,12 +71,12 @@ pub(super) fn write(
         }
         None => write_chunks(frame, slot, durability, engine),
     };
-    (Logged { slot, staged, is_renewed: false }, ticket)
+    (Logged { slot, staged, has_adoption: false }, ticket)
 }
 
 /// Logs the ballots under which a new leader has adopted the frame of a slot. Returns the disk request that makes them
 /// durable, too.
-pub(super) fn renew(
+pub(super) fn write_adoption(
     adopted: &Frame,
     logged: Logged,
     durability: Durability,
@@ -87,23 +88,23 @@ pub(super) fn renew(
     }
     // The staged records have the old ballots, so they must not be committed.
     logged.staged.into_iter().for_each(|staged| engine.unstage(staged));
-    // The rising version replaces an earlier renewal in one step. A crash after its removal would lose a vote.
-    let (name, version) = (renewal_name(logged.slot), adopted.id().ballot);
+    // The rising version replaces an earlier record in one step. A crash after its removal would lose a vote.
+    let (name, version) = (adoption_name(logged.slot), adopted.id().ballot);
     let ticket = put((&name, version), Stamp(0), ballots.finish().bytes(), durability, engine);
-    (Logged { is_renewed: true, ..logged }, ticket)
+    (Logged { has_adoption: true, ..logged }, ticket)
 }
 
 /// Logs a staged frame whole. The summary goes last, so that a crash leaves one of the two forms.
 pub(super) fn write_again(frame: &Frame, logged: Logged, engine: &mut Engine) -> Logged {
     write_chunks(frame, logged.slot, Durability::Os, engine);
     forget(frame, logged, engine);
-    Logged { slot: logged.slot, staged: None, is_renewed: false }
+    Logged { slot: logged.slot, staged: None, has_adoption: false }
 }
 
 /// Removes a frame from its slot.
-pub(super) fn forget(frame: &Frame, Logged { slot, staged, is_renewed }: Logged, engine: &mut Engine) {
-    if is_renewed {
-        remove(&renewal_name(slot), engine);
+pub(super) fn forget(frame: &Frame, Logged { slot, staged, has_adoption }: Logged, engine: &mut Engine) {
+    if has_adoption {
+        remove(&adoption_name(slot), engine);
     }
     if let Some(staged) = staged {
         engine.unstage(staged);
@@ -128,21 +129,24 @@ pub(super) fn read_all(engine: &mut Engine, storage: &mut impl Storage) -> (Vec<
     for (slot, mut chunks) in slots {
         chunks.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         let summary = chunks.extract_if(.., |piece| piece.name[..] == slot.to_be_bytes()).next();
-        let renewal = chunks.extract_if(.., |piece| piece.name[..] == renewal_name(slot)).next();
+        let adoption = chunks.extract_if(.., |piece| piece.name[..] == adoption_name(slot)).next();
         let found = if let Some(frame) = join(&chunks) {
             unneeded.extend(summary);
             Some((frame, None))
         } else {
             unneeded.append(&mut chunks);
             let Some(summary) = summary else {
-                unneeded.extend(renewal);
+                unneeded.extend(adoption);
                 continue;
             };
             restore(summary.bytes, engine, storage).map(|(frame, staged)| (frame, Some(staged)))
         };
         let found = found.and_then(|(frame, staged)| {
-            let logged = Logged { slot, staged, is_renewed: renewal.is_some() };
-            Some((if let Some(renewal) = renewal { renewed(&frame, renewal.bytes)? } else { frame }, logged))
+            let logged = Logged { slot, staged, has_adoption: adoption.is_some() };
+            Some((
+                if let Some(adoption) = adoption { adopted(&frame, adoption.bytes)? } else { frame },
+                logged,
+            ))
         });
         are_lost |= found.is_none();
         frames.extend(found);
@@ -190,18 +194,18 @@ fn join(chunks: &[Piece]) -> Option<Frame> {
     (bytes.len() as u64 == length).then(|| Frame::decode(bytes).ok())?
 }
 
-/// Gives a frame the epoch and the ballots of its renewal; `None` if that is damaged.
-fn renewed(frame: &Frame, renewal: Bytes) -> Option<Frame> {
-    let renewal = Frame::decode(renewal).ok()?;
-    let ballots = BTreeMap::from_iter(renewal.ballots());
-    let mut renewed = FrameWriter::new(frame.keyspace, renewal.epoch, frame.bytes().len());
+/// Gives a frame the epoch and the ballots of its adoption record; `None` if that is damaged.
+fn adopted(frame: &Frame, adoption: Bytes) -> Option<Frame> {
+    let adoption = Frame::decode(adoption).ok()?;
+    let ballots = BTreeMap::from_iter(adoption.ballots());
+    let mut adopted = FrameWriter::new(frame.keyspace, adoption.epoch, frame.bytes().len());
     for entry in frame.entries() {
-        renewed.add(Entry { ballot: *ballots.get(&entry.sector)?, ..entry });
+        adopted.add(Entry { ballot: *ballots.get(&entry.sector)?, ..entry });
     }
-    Some(renewed.finish())
+    Some(adopted.finish())
 }
 
-fn renewal_name(slot: u32) -> [u8; 6] {
+fn adoption_name(slot: u32) -> [u8; 6] {
     let [a, b, c, d] = slot.to_be_bytes();
     [a, b, c, d, 0, 0]
 }

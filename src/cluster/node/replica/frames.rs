@@ -216,38 +216,48 @@ impl Replica {
         if self.frames.has(keyspace, id) {
             return None;
         }
-        let original = self.frames.original_of(frame);
-        let renewable = original.filter(|_| self.can_renew(base));
-        let Some(old) = renewable.and_then(|it| self.frames.held.remove(&(keyspace, it))) else {
+        let original = self.frames.original_of(frame).filter(|_| self.may_log_adoptions(base));
+        let ticket = match original.and_then(|it| self.frames.held.remove(&(keyspace, it))) {
+            Some(original) => Some(self.take_over_slot(frame, &original, durability, now)),
             // It is merged by a `Learn`, which logs its registers itself.
-            let ticket = self.hold_frame(frame, false, durability, now);
-            if let Some(original) = original.filter(|_| !self.planted.is(Mutant::KeepAdoptedOriginal)) {
-                self.drop_frame(keyspace, original);
-            }
-            return ticket;
+            None => self.hold_frame(frame, false, durability, now),
         };
-        let (logged, ticket) = match self.planted.is(Mutant::RenewInMemory) {
-            true => (old.logged, Ticket(0)),
-            false => frame_log::renew(frame, old.logged, durability, &mut self.engine),
+        while let Some(original) = self.frames.original_of(frame)
+            && !self.planted.is(Mutant::KeepAdoptedOriginal)
+        {
+            self.drop_frame(keyspace, original);
+        }
+        ticket
+    }
+
+    /// Holds an adopted frame in the slot of its original, and logs only its ballots.
+    fn take_over_slot(
+        &mut self,
+        frame: &Frame,
+        original: &Held,
+        durability: Durability,
+        now: Instant,
+    ) -> Ticket {
+        let (logged, ticket) = match self.planted.is(Mutant::AdoptInMemory) {
+            true => (original.logged, Ticket(0)),
+            false => frame_log::write_adoption(frame, original.logged, durability, &mut self.engine),
         };
         let held = Held::new(frame.clone(), logged, now);
-        self.owe(self.frames.owed_bytes - old.owed_bytes() + held.owed_bytes());
-        self.frames.held.insert((keyspace, id), held);
+        self.owe(self.frames.owed_bytes - original.owed_bytes() + held.owed_bytes());
+        self.frames.held.insert((frame.keyspace, frame.id()), held);
         self.frames.arrivals += 1;
-        Some(ticket)
+        ticket
     }
 
     /// Whether this node can adopt a frame without logging its registers.
     pub(super) fn adopts_in_place(&self, frame: &Frame, base: &Base) -> bool {
         self.frames.has(frame.keyspace, frame.id())
-            || self.can_renew(base) && self.frames.original_of(frame).is_some()
+            || self.may_log_adoptions(base) && self.frames.original_of(frame).is_some()
     }
 
-    /// Whether the log may have renewals. An older release would misread them, and is shut out only once a table of
-    /// level 12 is on the disk.
-    fn can_renew(&self, base: &Base) -> bool {
-        base.view.durable_table().is_some_and(|table| table.level >= Level::TWELVE)
-            && !self.planted.is(Mutant::LogAdoptedAgain)
+    /// Whether the log may have adoption records. An older release would misread them.
+    fn may_log_adoptions(&self, base: &Base) -> bool {
+        base.view.has_stored_level(Level::TWELVE) && !self.planted.is(Mutant::LogAdoptedAgain)
     }
 
     /// Returns a frame whose registers are about to be stored, with their staged records. If all of them are stored
@@ -355,7 +365,7 @@ mod tests {
         let mut frames = Frames::default();
         frames.held.insert(
             (frame.keyspace, frame.id()),
-            Held::new(frame, Logged { slot: 0, staged: None, is_renewed: false }, Instant(0)),
+            Held::new(frame, Logged { slot: 0, staged: None, has_adoption: false }, Instant(0)),
         );
         frames.owed_bytes = frames.held.values().map(Held::owed_bytes).sum();
         assert_eq!(frames.check_invariants(), Ok(()));

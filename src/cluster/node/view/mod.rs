@@ -24,6 +24,8 @@ pub struct View {
     /// This node's id; 0 before it has joined.
     me: NodeId,
     adopted: Option<Adopted>,
+    /// The level of the last table that is known to be on the disk.
+    durable_level: Option<Level>,
     planted: Planted,
 }
 
@@ -64,7 +66,8 @@ impl View {
             routes: Routes::default(),
             is_durable: true,
         });
-        Ok(Self { me, adopted, planted })
+        let durable_level = adopted.as_ref().map(|adopted| adopted.table.level);
+        Ok(Self { me, adopted, durable_level, planted })
     }
 
     /// Sets the node's id when it has joined. Returns a table that came before that, which must be adopted again.
@@ -86,7 +89,15 @@ impl View {
     pub fn became_durable(&mut self, engine: &Engine) -> bool {
         let Some(adopted) = self.adopted.as_mut().filter(|adopted| !adopted.is_durable) else { return false };
         adopted.is_durable = engine.is_durable(adopted.ticket, Durability::Sync);
+        if adopted.is_durable {
+            self.durable_level = Some(adopted.table.level);
+        }
         adopted.is_durable
+    }
+
+    /// Whether a table of this level or a later one is on the disk, which shuts older releases out.
+    pub fn has_stored_level(&self, level: Level) -> bool {
+        self.durable_level >= Some(level)
     }
 
     pub fn me(&self) -> NodeId {

@@ -5,7 +5,7 @@ use super::ask::{Answer, Ask};
 use super::errors::{UNEXPECTED, refusal};
 use super::io::{Database, id_of};
 use super::task::TaskContext;
-use gtstore_protocol::ring::Level;
+use gtstore_protocol::ring::{Level, Reads};
 use gtstore_protocol::types::{Key, SectorId};
 use gtstore_protocol::wire::local::ListedKey;
 use gtstore_protocol::wire::peer::Position;
@@ -23,11 +23,13 @@ pub(super) struct Counting {
 }
 
 impl Counting {
-    /// `None` if the database has no leaders that can count.
-    pub(super) fn begin(database: &Database, cx: &TaskContext<'_>) -> Option<Self> {
+    /// `None` if the database has no leaders that can count. A script may write by the count, so it gets none that may
+    /// come from a lease.
+    pub(super) fn begin(database: &Database, is_for_script: bool, cx: &TaskContext<'_>) -> Option<Self> {
         let table = cx.local.table.filter(|table| table.level >= Level::TWELVE)?;
-        let is_strong = cx.local.keyspace_of(database)?.is_strong();
-        is_strong.then(|| Self { unasked: table.sector_ids().collect(), listed: BTreeSet::new() })
+        let keyspace = cx.local.keyspace_of(database)?;
+        let may_count = keyspace.is_strong() && !(is_for_script && table.reads_of(keyspace) == Reads::Leased);
+        may_count.then(|| Self { unasked: table.sector_ids().collect(), listed: BTreeSet::new() })
     }
 
     /// The next requests, one for each group. There are none once all sectors are counted or must be listed.

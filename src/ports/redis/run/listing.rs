@@ -8,8 +8,8 @@
 //! deletes have failed says so only after their deadline, since a late delete would drop what its client writes next.
 //!
 //! A page comes from the leader if the database has only one. Otherwise the node gathers it from the owners, and so it
-//! does once the leader has declined. Flushes and scripts always ask the owners, because they write by what they find,
-//! and the leader may answer from a lease.
+//! does once the leader has declined. Flushes and scripts ask the owners for their pages, because they write by what
+//! they find, and the leader may answer from a lease.
 //!
 //! DBSIZE first has the leaders [count](super::counting) their keys, and lists only the sectors that they leave over.
 //!
@@ -56,6 +56,8 @@ pub(super) struct Listing {
     counting: Option<Counting>,
     /// Whether the next page may be asked of the leader.
     asks_leader: bool,
+    /// Whether a script will get the result.
+    is_for_script: bool,
     /// Where the next page begins; `None` after the last page.
     next: Option<Position>,
     /// How many more pages a SCAN may take.
@@ -213,13 +215,19 @@ impl Listing {
             Lack::Size => Goal::Size,
             Lack::Scan(scan) => Goal::Scan(scan),
         };
-        Self { pages_left: usize::MAX, asks_leader: false, ..Self::towards(database, goal) }
+        Self {
+            pages_left: usize::MAX,
+            asks_leader: false,
+            is_for_script: true,
+            ..Self::towards(database, goal)
+        }
     }
 
     fn towards(database: Database, goal: Goal) -> Self {
         Self {
             database,
             asks_leader: matches!(goal, Goal::Scan(_) | Goal::Keys(_) | Goal::Random { .. }),
+            is_for_script: false,
             goal,
             stage: Stage::New,
             counting: None,
@@ -238,7 +246,7 @@ impl Listing {
     fn begin(&mut self, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let sectors = cx.local.table.map_or(1, |table| table.sectors.len().max(1) as u64);
         let from = match &self.goal {
-            Goal::Size if let Some(counting) = Counting::begin(&self.database, cx) => {
+            Goal::Size if let Some(counting) = Counting::begin(&self.database, self.is_for_script, cx) => {
                 (self.counting, self.next) = (Some(counting), Some(Position::default()));
                 return Ok(self.go_on(cx));
             }

@@ -105,8 +105,8 @@ pub trait Host {
     /// Whether the node has this planted bug.
     fn is_planted(&self, mutant: Mutant) -> bool;
 
-    /// The keys of a database in the shards that this node leads, and in its other copies. It looks at about `looks`
-    /// keys of each.
+    /// The keys of a database in the shards that this node leads, and in its other copies. It looks at no more than
+    /// about `looks` keys of each.
     fn count_keys(&self, keyspace: KeyspaceId, looks: usize) -> [KeyCount; 2];
 
     /// The bytes that a keyspace has in the cluster, and their highest value; `None` if the keyspace has no bound.

@@ -3,7 +3,7 @@
 use super::stage::{REDIS_PORT, Stage};
 use gtstore_node::Options;
 use gtstore_node::testing::options;
-use gtstore_protocol::ring::{Edit, KeyspaceLimits, Level, WhenFull};
+use gtstore_protocol::ring::{Edit, KeyspaceLimits, Level, Reads, WhenFull};
 use gtstore_protocol::types::{KeyspaceId, SectorId};
 use gtstore_protocol::wire::peer::Motion;
 use std::ops::Range;
@@ -255,4 +255,14 @@ fn the_owners_list_the_sectors_in_which_a_new_leader_has_missed_writes() {
     assert!(run(&mut stage, "KEYS *").starts_with("*103 "));
     assert_eq!(scan(&mut stage).len(), 103);
     assert!(stage.cluster.listed_bytes > 0);
+}
+
+#[test]
+fn a_script_gets_no_count_from_a_lease() {
+    for reads in [Reads::Confirmed, Reads::Leased] {
+        let mut stage = together(Level::NEWEST);
+        stage.cluster.change_table(|table| drop(table.edit_keyspace(DATABASE, &Edit::Reads(reads))));
+        assert_eq!(run(&mut stage, r#"EVAL "return redis.call('dbsize')" 0"#), ":100");
+        assert_eq!(stage.cluster.listed_bytes > 0, reads == Reads::Leased);
+    }
 }

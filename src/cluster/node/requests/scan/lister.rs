@@ -55,7 +55,7 @@ struct Filling<'a> {
     found: usize,
 }
 
-/// A page that a leader fills for sectors whose keys it can speak for, so that no other copy is needed.
+/// A page that a leader fills for sectors of which it has every chosen write, so that no other copy is needed.
 pub struct LeaderLister<'a> {
     filling: Filling<'a>,
     search: Search<'a>,
@@ -335,8 +335,8 @@ pub fn estimate_keys(keyspace: KeyspaceId, env: &Env) -> u64 {
     keys * stored / u64::max(looked, 1) * sectors / shards.len().max(1) as u64
 }
 
-/// The keys of a strong keyspace in the shards that this node leads, and in its other copies. Those get few of the
-/// `looks`, because they count only while a leader is missing.
+/// The keys of a strong keyspace in the shards that this node leads, and in its other copies. The other copies get
+/// only a small sample, because INFO uses them only while a leader is missing.
 pub fn count_keys(keyspace: KeyspaceId, looks: usize, env: &Env) -> [KeyCount; 2] {
     let (Some(table), routes) = (env.table(), env.base.view.routes_of(keyspace)) else {
         return Default::default();

@@ -67,6 +67,20 @@ fn a_delete_that_no_majority_has_accepted_does_not_hide_its_key() {
 }
 
 #[test]
+fn a_key_does_not_expire_while_its_renewal_is_undecided() {
+    shows(Mutant::CountPastRenewal, ["0 and 1 unsure"], ["0 and 0 unsure"], |planted| {
+        let mut cluster = Cluster::of_three(planted);
+        cluster.run_batch(&["SET key a PX 100"]);
+        cluster.pass(50);
+        cluster.strips = |motion, _| matches!(motion, Motion::Hold(_));
+        let renewal = cluster.batch_of(&["PEXPIRE key 30000"]);
+        cluster.begin_of(1, &lanes(), &renewal);
+        cluster.pass(100);
+        [count_and_list(&mut cluster, 1)]
+    });
+}
+
+#[test]
 fn a_key_with_a_lease_is_left_to_a_read() {
     shows(Mutant::CountWithoutUnsure, ["1 and 1 unsure"], ["1 and 0 unsure"], |planted| {
         let mut cluster = Cluster::of_three(planted);

@@ -335,7 +335,7 @@ fn below_level_12_an_adopted_frame_is_logged_whole_and_its_original_goes() {
 fn the_ballots_of_each_adoption_outlast_a_power_cut() {
     // The small frame stays staged. The large one fills its segment, and so is logged whole.
     for bytes in [1, 100_000] {
-        shows(Mutant::RenewInMemory, ["kept"; 3], ["lost"; 3], |planted| {
+        shows(Mutant::AdoptInMemory, ["kept"; 3], ["lost"; 3], |planted| {
             let mut cluster = Cluster::of_three(planted);
             cluster.strips = |motion, _| matches!(motion, Motion::Hold(_) | Motion::Adopt(_));
             let writes = of([Op::put(key(), "a"), Op::put("other", vec![b'.'; bytes])]);

@@ -158,7 +158,7 @@ impl Leads {
     }
 
     /// Looks up the shards of a keyspace in which this node has won the term that it has promised, and still has the
-    /// same owners and a sound copy. It gives their leads and votes. What they have in common is found only once.
+    /// same owners and a sound copy. It gives their leads and votes. The keyspace is looked up only once.
     #[inline]
     pub(super) fn won<'a>(
         &'a self,
@@ -176,7 +176,7 @@ impl Leads {
         }
     }
 
-    /// Tells for the sectors of the group of `home` whether this node can speak for all their keys at once: it serves
+    /// Tells for the sectors of the group of `home` whether this node has every chosen write of them: it serves
     /// them, and has had a checkpoint in its term. Each stored state is then chosen, or is in flight.
     #[inline]
     pub fn knows_all_keys<'a>(&'a self, home: Shard, env: &'a Env) -> impl Fn(SectorId) -> bool {

@@ -336,7 +336,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Whether the attempt has changed nothing, and has seen only states that a majority has accepted. A write sees
-    /// others only in the draft that it would join.
+    /// undecided states only in the draft that it would join.
     #[inline]
     pub fn is_like_read<'k: 'u, 'u>(&self, mut used: impl Iterator<Item = &'u Used<'k>>, env: &Env) -> bool {
         !used.any(|used| used.is_changed)

@@ -37,7 +37,7 @@ struct Counting {
 }
 
 impl Counting {
-    /// Counts a shard whose keys the leader can speak for.
+    /// Counts a shard of which the leader has every chosen write.
     #[inline]
     fn add(&mut self, shard: Shard, rules: &Rules, env: &mut Env) -> Result<Fate, Later> {
         let Self { reply, in_flight, looks } = self;
@@ -51,7 +51,7 @@ impl Counting {
         Ok(match engine.live_keys(shard, rules.time.earliest, unsure, looks) {
             Some(live) if live.unsure.len() <= SCAN_KEYS_MAX.into() => {
                 reply.keys += live.count;
-                if !live.unsure.is_empty() && !env.is_planted(Mutant::CountWithoutUnsure) {
+                if !env.is_planted(Mutant::CountWithoutUnsure) {
                     reply.unsure.extend(live.unsure);
                 }
                 Fate::Counted
@@ -100,7 +100,7 @@ impl Leader {
     }
 
     /// The reply to a request for a page that was sent to the shard `home`, and the sectors in which a majority must
-    /// confirm it. It never waits: the page ends at the first sector whose keys this node cannot speak for.
+    /// confirm it. It never waits: the page ends at the first sector in which this node may have missed writes.
     pub(super) fn list_keys(&self, wanted: &PageWanted, home: Shard, env: &mut Env) -> (LeaderPage, Sectors) {
         let (mut lister, mut listed) = (LeaderLister::new(home.0, wanted, env), Sectors::new());
         // A listing of a keyspace that may have lost keys is refused as a whole, which is left to the owners.
@@ -139,16 +139,26 @@ impl Leader {
         self.stand(shard, env).map(drop)
     }
 
-    /// The clients' keys that are stored in a state which is proposed and undecided. The keys of a held frame are not
-    /// among them, because they are stored only once it is chosen.
+    /// The clients' keys that are stored in a state which is proposed and undecided. A held frame is stored only once
+    /// it is chosen, so its keys are among them only if they may have expired: the frame may have renewed them in time.
     fn keys_in_flight(&self, keyspace: KeyspaceId, env: &Env) -> BTreeMap<SectorId, Vec<Key>> {
         let mut keys: BTreeMap<SectorId, Vec<Key>> = BTreeMap::new();
         for (_, cell) in self.cells.iter().filter(|_| !env.is_planted(Mutant::CountInFlight)) {
-            let is_undecided = matches!(cell.state, State::Flying { is_held: false });
+            let is_undecided = match cell.state {
+                State::Flying { is_held } => !is_held || may_have_expired(cell.shard, &cell.key, env),
+                _ => false,
+            };
             if is_undecided && cell.shard.0 == keyspace && !is_reserved(&cell.key) {
                 keys.entry(cell.shard.1).or_default().push(cell.key.clone());
             }
         }
         keys
     }
+}
+
+fn may_have_expired(shard: Shard, key: &[u8], env: &Env) -> bool {
+    let outline = env.replica.engine.outline(shard, key);
+    let expiry = outline.as_ref().and_then(|outline| outline.winner()?.expiry);
+    expiry.is_some_and(|expiry| env.cluster_time().is_none_or(|time| expiry <= time.latest))
+        && !env.is_planted(Mutant::CountPastRenewal)
 }
