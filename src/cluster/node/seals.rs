@@ -77,7 +77,8 @@ impl Env {
     pub(super) fn is_outdated(&self, from: NodeId, proposal: &Proposal) -> bool {
         let deleted_in = self.deleted_in(proposal.keyspace);
         match &proposal.motion {
-            Motion::Accept(frame) | Motion::Hold(frame) => deleted_in
+            // A leader whose `Hold` is refused may adopt its own frame in its next term, and then answer the write.
+            Motion::Accept(frame) | Motion::Hold(frame) | Motion::Adopt(frame) => deleted_in
                 .or_else(|| self.sealed_in(proposal.keyspace))
                 .is_some_and(|epoch| frame.epoch < epoch),
             // Refuse only a leader that does not know of the deletion yet. One that knows has refused the keyspace's
@@ -86,7 +87,7 @@ impl Env {
                 deleted_in.is_some_and(|epoch| self.peers.heartbeat(from).vitals.epoch < epoch)
             }
             Motion::Elect(_) | Motion::Compare { .. } | Motion::Tell(_) | Motion::Checkpoint { .. } => false,
-            Motion::Adopt(_) | Motion::Learn(_) | Motion::Merge(_) | Motion::Release(_) => false,
+            Motion::Learn(_) | Motion::Merge(_) | Motion::Release(_) => false,
         }
     }
 

@@ -142,9 +142,19 @@ fn a_leader_that_has_missed_a_seal_does_not_answer_a_write_that_changes_nothing(
         cluster.hold(|(kind, _, to)| kind == Kind::Other && to == 1);
         cluster.change_table_at(&[2, 3], seal_strong);
         cluster.pass(2 * FENCE_GRACE_MS);
-        // Only the first proposal is tested. The second has a receipt, and so is a frame like any other.
-        cluster.strips = |motion, _| matches!(motion, Motion::Hold(_) | Motion::Adopt(_));
         let batch = cluster.batch_of(&["DEL missing"]);
+        [cluster.run_from_port(1, &batch)]
+    });
+}
+
+#[test]
+fn a_leader_that_has_missed_a_seal_cannot_adopt_its_own_refused_frame() {
+    shows(Mutant::VoteAfterSeal, ["refused"], ["1"], |planted| {
+        let mut cluster = Cluster::with_key(planted);
+        cluster.hold(|(kind, _, to)| kind == Kind::Other && to == 1);
+        cluster.change_table_at(&[2, 3], seal_strong);
+        cluster.pass(2 * FENCE_GRACE_MS);
+        let batch = cluster.batch_of(&["INCR counter"]);
         [cluster.run_from_port(1, &batch)]
     });
 }
