@@ -262,7 +262,7 @@ fn a_script_gets_no_count_from_a_lease() {
     for reads in [Reads::Confirmed, Reads::Leased] {
         let mut stage = together(Level::NEWEST);
         stage.cluster.change_table(|table| drop(table.edit_keyspace(DATABASE, &Edit::Reads(reads))));
-        assert_eq!(run(&mut stage, r#"EVAL "return redis.call('dbsize')" 0"#), ":100");
+        assert_eq!(run(&mut stage, "EVAL return(redis.call('dbsize')) 0"), ":100");
         assert_eq!(stage.cluster.listed_bytes > 0, reads == Reads::Leased);
     }
 }
