@@ -237,7 +237,14 @@ impl Node {
                 }
             }
             PeerRequest::Transfer { role, place, fence, entries } => {
-                replica.store_bulk(requester, (place, fence), &entries, role, base)?;
+                let is_needed = self.env.is_needed_to_reap(place.shard());
+                self.env.replica.store_bulk(
+                    requester,
+                    (place, fence),
+                    &entries,
+                    (role, is_needed),
+                    &mut self.env.base,
+                )?;
             }
             PeerRequest::Propose(proposals) => {
                 if proposals.iter().any(|proposal| self.env.is_outdated(from, proposal)) {

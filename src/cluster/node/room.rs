@@ -71,6 +71,14 @@ impl Env {
             && !self.is_planted(Mutant::VoteWhenSpare)
     }
 
+    /// Whether the dead keys of a strong shard may be reaped only with this node's copy. A checkpoint needs a majority
+    /// of equal copies, and full owners that each refused the others' tombstones would stay full for good.
+    pub fn is_needed_to_reap(&self, shard: Shard) -> bool {
+        shard.0.is_strong()
+            && !self.has_majority_with_room(shard, |node| node != self.me())
+            && !self.is_planted(Mutant::RefuseNeededTombstones)
+    }
+
     /// What a node lacks for puts. That of a peer is known from its heartbeat.
     pub fn shortage_at(&self, node: NodeId) -> Option<Shortage> {
         let lacks_memory = match node == self.me() {

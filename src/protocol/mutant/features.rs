@@ -85,6 +85,10 @@ macro_rules! with_feature_bugs {
         VoteWhenSpare,
         /// An owner that is short of room takes a register that a new leader writes again for new data, and refuses it.
         RefuseRewrites,
+        /// An owner that is short of room takes a transaction's lock on a value for new data, and refuses it.
+        RefuseLocks,
+        /// A full owner refuses the tombstones that a repair brings, although no dead key can be reaped without it.
+        RefuseNeededTombstones,
         /// A keyspace evicts only for its own bound, and not when an owner runs out of memory or disk space.
         EvictByBoundAlone,
         /// A put is refused for a shortage that has just begun or ended, before the caches have been asked about it.

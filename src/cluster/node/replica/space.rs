@@ -224,13 +224,22 @@ impl Replica {
         Write::Delete { is_new: self.pressure() == Pressure::Last && !self.engine.has(key) }
     }
 
-    /// Whether there is room for an object from a move, a hint or a repair.
-    pub fn takes_copy(&self, (shard, key): (Shard, &[u8]), object: &Object, durability: Durability) -> bool {
+    /// Whether there is room for an object from a move, a hint or a repair. If reaping needs this node's copy
+    /// (`is_needed`), it takes the tombstones of absent keys at any stage.
+    pub fn takes_copy(
+        &self,
+        (shard, key): (Shard, &[u8]),
+        object: &Object,
+        is_needed: bool,
+        durability: Durability,
+    ) -> bool {
         let is_dead = |it: &Sibling| it.content == Content::Tombstone || it.expiry == Some(WallMs::DELETED);
         let length = |it: &Sibling| if let Content::Value(value) = &it.content { value.len() } else { 0 };
         let bytes = object.siblings().iter().map(length).sum();
         let write = match object.siblings().iter().all(is_dead) {
-            true => Write::Tombstone { is_new: !self.engine.has(HashedKey::new(shard, key)), bytes },
+            true => {
+                Write::Tombstone { is_new: !is_needed && !self.engine.has(HashedKey::new(shard, key)), bytes }
+            }
             false => Write::Copy { bytes },
         };
         self.figures(durability).decide(write) == Verdict::Go
@@ -313,6 +322,7 @@ impl Replica {
     /// Whether a frame would add to the node's data on the disk, and to its memory. A pop adds to neither, nor does a
     /// register that a new leader writes again. Receipts, loans and the records of transactions do not count, because
     /// they are short-lived. Nor does a key that is locked here: its lease is renewed, or its transaction ends.
+    /// A small lock on a value that is stored here counts only if this owner `is_spare`, since a delete may need it.
     ///
     /// The tombstone of a key that is not held here counts if this owner `is_spare`. It then misses keys, and so takes
     /// none of the checkpoints that would remove their tombstones.
@@ -329,14 +339,22 @@ impl Replica {
                 continue;
             }
             let value = winner.filter(|it| it.expiry != Some(WallMs::DELETED));
-            if let Some((stamp, Kind::Value(bytes))) = value.map(|it| (it.stamp, it.content.kind))
-                && !self.planted.is(Mutant::RefuseRewrites)
-            {
-                removed += key.len() as u64 + u64::from(Envelope::value_bytes(stamp, bytes));
+            let size = |stamp, bytes| key.len() as u64 + u64::from(Envelope::value_bytes(stamp, bytes));
+            let old_bytes = match value.map(|it| (it.stamp, it.content.kind)) {
+                Some((stamp, Kind::Value(bytes))) if !self.planted.is(Mutant::RefuseRewrites) => {
+                    size(stamp, bytes)
+                }
+                _ => 0,
+            };
+            let new_bytes = size(envelope.stamp, u32::try_from(envelope.bytes.len()).unwrap_or(u32::MAX));
+            let locks_value =
+                old_bytes > 0 && is_pinned(envelope.stamp) && !self.planted.is(Mutant::RefuseLocks);
+            if locks_value && !is_spare && new_bytes <= old_bytes + self.engine.reserve().small_bytes() {
+                continue;
             }
+            removed += old_bytes;
             if !envelope.is_tombstone() {
-                let bytes = u32::try_from(envelope.bytes.len()).unwrap_or(u32::MAX);
-                added += key.len() as u64 + u64::from(Envelope::value_bytes(envelope.stamp, bytes));
+                added += new_bytes;
                 adds_key |= held.is_none() || self.planted.is(Mutant::RefusePopsWithoutMemory);
             }
             adds_key |= held.is_none() && is_spare;

@@ -122,12 +122,12 @@ impl Replica {
         to: Requester,
         (place, fence): (Place, Fence),
         entries: &[(Key, Object)],
-        role: TransferRole,
+        (role, is_needed): (TransferRole, bool),
         base: &mut Base,
     ) -> Result<(), Refusal> {
         self.check_fence(fence)?;
         let TransferRole::Fallback(owed_to) = role else {
-            return self.merge_bulk(to, place, entries, role, base);
+            return self.merge_bulk(to, place, entries, (role, is_needed), base);
         };
         if self.is_hinted_for_another(place.shard(), entries, owed_to) {
             // This node already keeps one of the writes for another owner. If it accepted, the sender would drop its
@@ -231,7 +231,7 @@ impl Replica {
         to: Requester,
         place: Place,
         entries: &[(Key, Object)],
-        role: TransferRole,
+        (role, is_needed): (TransferRole, bool),
         base: &mut Base,
     ) -> Result<(), Refusal> {
         let usual = base.view.check_owner(place, None)?;
@@ -252,7 +252,7 @@ impl Replica {
         // again, since a write may have been on too few owners to be read then.
         self.engine.mute_changes(role == TransferRole::NewOwner && shard.0.is_strong());
         for (key, object) in entries {
-            if self.takes_copy((shard, key), object, usual) {
+            if self.takes_copy((shard, key), object, is_needed, usual) {
                 ticket = ticket.max(self.merge_copy(shard, key, object, durability));
             } else {
                 outcome = Err(Refusal::Full);

@@ -46,7 +46,7 @@ fn copies_from_peers_are_taken_longer_than_puts_but_not_up_to_the_budget() {
     for (percent, is_taken) in [(76, true), (81, false), (10, true)] {
         fill(&mut stage, percent);
         assert_eq!(
-            stage.node.env.replica.takes_copy((Default::default(), b"other"), &copy, Durability::Sync),
+            stage.node.env.replica.takes_copy((Default::default(), b"other"), &copy, false, Durability::Sync),
             is_taken,
             "{percent} %"
         );

@@ -380,7 +380,7 @@ impl Read {
         let Checked { place, deadline, settings, .. } = self.checked;
         for owner in owners {
             if owner == env.me() {
-                if env.replica.takes_copy((place.shard(), &self.key), &merged, settings.durability) {
+                if env.replica.takes_copy((place.shard(), &self.key), &merged, false, settings.durability) {
                     env.replica.engine.merge(place.shard(), &self.key, &merged, settings.durability);
                 }
             } else if env.reaches(owner) {

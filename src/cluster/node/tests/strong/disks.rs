@@ -1,12 +1,14 @@
 //! Disks that hang or fill up.
 
 use super::calls::SHARD;
+use super::steps::{across, key};
 use super::*;
 use crate::Options;
 use crate::io::Input;
 use crate::tests::options;
 use gtstore_engine::DiskEvent;
 use gtstore_protocol::types::{NodeId, RequestId};
+use gtstore_protocol::wire::client::Op;
 
 #[test]
 fn a_hanging_disk_and_one_refusal_hold_a_write_up_for_a_second_at_most() {
@@ -60,6 +62,21 @@ fn an_owner_at_the_last_stage_helps_a_new_leader_to_serve_the_keys_that_it_has()
         cluster.kill(1);
         cluster.pass(3000);
         [cluster.get(2), cluster.act(2, Action::Delete)]
+    });
+}
+
+#[test]
+fn a_needed_owner_at_the_last_stage_takes_the_lock_of_a_transaction_that_deletes() {
+    shows(Mutant::RefuseLocks, ["deleted"], ["failed"], |planted| {
+        let mut cluster = Cluster::with_reserve(planted).with_locks();
+        assert_eq!(cluster.put(1, "a"), "applied");
+        cluster.leave_free(3, 400_000);
+        cluster.kill(2);
+        cluster.pass(3000);
+        let take = cluster.call(&across([Op::get(key()), Op::delete(key())]));
+        let id = cluster.submit(1, &take);
+        let has_run = cluster.reply(id).is_some_and(|reply| reply.results().is_ok());
+        [if has_run && cluster.get(1) == "missing" { "deleted" } else { "failed" }.to_owned()]
     });
 }
 
@@ -185,6 +202,26 @@ fn dead_keys_stay_on_an_owner_whose_disk_has_no_room_for_their_removal() {
         assert_eq!(cluster.node(1).engine().key_counts(), (0, 0));
         let has_room = cluster.node(3).engine().logged_bytes() - logged < 50_000;
         [if has_room { "room is left" } else { "no room is left" }.to_owned()]
+    });
+}
+
+#[test]
+fn full_owners_that_have_missed_different_tombstones_reap_them_all() {
+    shows(Mutant::RefuseNeededTombstones, ["0", "0"], ["1", "1"], |planted| {
+        let mut cluster = Cluster::with_reserve(planted);
+        for (key, other) in [(b"a", 2), (b"b", 3)] {
+            cluster.connect(&[1, other]);
+            for action in [Action::Put("a".into()), Action::Delete] {
+                let write = cluster.command(Condition::Always, action);
+                let id = cluster.begin_of(1, key, &write);
+                assert_eq!(cluster.answer(id), "applied");
+            }
+        }
+        cluster.connect(&[1, 2, 3]);
+        [2, 3].into_iter().for_each(|id| cluster.leave_free(id, 400_000));
+        cluster.repairs = true;
+        cluster.pass(60_000);
+        [2, 3].map(|id| cluster.node(id).engine().count(SHARD).to_string())
     });
 }
 

@@ -348,9 +348,9 @@ impl Exchange {
             && !place.keyspace.is_strong()
             && !self.has_more
             && !env.is_planted(Mutant::OutdatedWithoutRoom);
-        let mut is_merged = true;
+        let (is_needed, mut is_merged) = (env.is_needed_to_reap(shard), true);
         for (key, object) in entries {
-            if env.replica.takes_copy((shard, key), object, durability) {
+            if env.replica.takes_copy((shard, key), object, is_needed, durability) {
                 self.drop_stale(shard, key, env);
                 env.replica.merge_copy(shard, key, object, durability);
                 self.fetched += 1;

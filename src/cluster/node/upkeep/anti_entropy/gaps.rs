@@ -51,12 +51,17 @@ impl Gaps {
 
     /// Notes the end of an exchange. The shards that it did not finish are gaps.
     pub(super) fn ended(&mut self, exchange: &Exchange, now: Instant) {
-        self.again_at.insert(exchange.peer, now.after_ms(AGAIN_MS));
-        for shard in exchange.unfinished().into_keys() {
-            self.add(exchange.peer, shard);
+        let mut pause_ms = AGAIN_MS;
+        let unfinished = exchange.unfinished();
+        if !unfinished.is_empty() {
+            unfinished.into_keys().for_each(|shard| self.add(exchange.peer, shard));
             // The table may have changed during the exchange, so force the gaps to be checked against it again.
             self.epoch = Epoch(0);
+            // Each exchange that fails takes a turn. Two full owners would otherwise take all turns between them.
+            let owners = BTreeSet::from_iter(self.lacking.iter().map(|entry| entry.0));
+            pause_ms += (owners.len() as u64 - 1) * COMPARE_RETRY_MS;
         }
+        self.again_at.insert(exchange.peer, now.after_ms(pause_ms));
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -65,5 +70,29 @@ impl Gaps {
 
     pub(super) fn of(&self, owner: NodeId) -> impl Iterator<Item = (NodeId, Shard)> {
         self.lacking.range((owner, Shard::default())..).copied().take_while(move |entry| entry.0 == owner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gtstore_protocol::types::{KeyspaceId, SectorId};
+    use gtstore_protocol::wire::peer::Place;
+
+    #[test]
+    fn owners_whose_exchanges_always_fail_leave_turns_to_other_comparisons() {
+        let place = Place { keyspace: KeyspaceId::FIRST_STRONG, sector: SectorId(0), conf_epoch: Epoch(1) };
+        for count in 1..=4 {
+            let (mut gaps, mut free_turns) = (Gaps::default(), 0);
+            (1..=count).for_each(|owner| gaps.add(NodeId(owner), place.shard()));
+            for now in (0..60).map(|turn| Instant(0).after_ms(turn * COMPARE_RETRY_MS)) {
+                let is_due = |owner: &NodeId| gaps.again_at.get(owner).is_none_or(|&at| at <= now);
+                match (1..=count).map(NodeId).find(is_due) {
+                    Some(owner) => gaps.ended(&Exchange::new(owner, vec![place]), now),
+                    None => free_turns += 1,
+                }
+            }
+            assert_eq!((free_turns, gaps.again_at.len()), (60 / (count + 1), count as usize));
+        }
     }
 }
