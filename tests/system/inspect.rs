@@ -70,6 +70,7 @@ fn a_file_that_the_system_cannot_write_is_told_and_the_others_are_verified() {
     for part in ["keys with a value: 1", "not written: identity: ", "nothing that was synced is damaged"] {
         assert!(report.contains(part), "{report}");
     }
+    assert!(dir.join("sync-failed").exists(), "the next start would not learn of the failure");
 }
 
 /// Flips a bit of this value in the log, which has but one file.

@@ -228,7 +228,7 @@ impl Files {
     }
 
     /// Evicts all files from the page cache, so that later reads come from the disk. Returns the files whose dirty
-    /// pages could not be written; those are evicted too.
+    /// pages could not be written; those are evicted too. A segment among them is recorded as a failed sync.
     ///
     /// # Errors
     /// The directory cannot be listed, or a file cannot be opened.
@@ -239,11 +239,43 @@ impl Files {
                 // Dirty pages cannot be evicted.
                 if let Err(error) = open.sync_data() {
                     unwritten.push((file, error));
+                    if matches!(file, FileName::Segment(_))
+                        && let Err(error) = self.record_failed_sync()
+                    {
+                        unwritten.push((FileName::SyncFailed, error));
+                    }
                 }
                 forget_cached(&open, 0, 0);
             }
         }
         Ok(unwritten)
+    }
+
+    /// Records a failed write-back of the log that the last process has not seen, because it was killed first. The
+    /// kernel keeps such an error for the next sync of that file, even through a new handle. Call this before recovery.
+    ///
+    /// # Errors
+    /// A message, if the segments cannot be listed or the failure cannot be recorded.
+    pub fn record_unseen_failure(&mut self) -> Result<(), String> {
+        let files = self.list().map_err(|error| format!("the data directory: {error}"))?;
+        for segment in files.into_iter().filter(|file| matches!(file, FileName::Segment(_))) {
+            // Recovery deals with a segment that cannot be opened.
+            if let Ok(open) = File::open(self.path_of(segment))
+                && let Err(error) = open.sync_data()
+            {
+                log::warn!("{} cannot be synced, so it may lack its last writes: {error}", segment.to_text());
+                self.record_failed_sync().map_err(|error| {
+                    format!("a failed sync cannot be recorded, so reboot before the next start: {error}")
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the next start doubt all unsynced writes. The kernel will not report the failure again.
+    fn record_failed_sync(&mut self) -> io::Result<()> {
+        let mark = self.path_of(FileName::SyncFailed);
+        self.with_room(|| File::create(&mark).map(drop))
     }
 
     /// Moves all data files into a new subdirectory and returns its path.

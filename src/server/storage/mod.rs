@@ -131,7 +131,10 @@ fn run_once(
     files.keep_reserve(settings.disk.quota_bytes, options.disk_reserve_bytes);
     // Apply a secure cluster's limits on unauthenticated connections already during recovery.
     net.set_closed(access.list().mode.is_closed());
-    let (node, kept) = probes::answer_during(&mut net, || Node::open(&mut files, options))?;
+    let (node, kept) = probes::answer_during(&mut net, || {
+        files.record_unseen_failure()?;
+        Node::open(&mut files, options)
+    })?;
     let readers = Readers::start(&files, &net.waker())
         .map_err(|error| format!("cannot start the threads that read: {error}"))?;
     let (shared, ports) = (files.share(), (web, Some(redis.port)));

@@ -22,8 +22,17 @@ fn strict(cluster: &Cluster, keyspace: &str, w: u8) -> Store {
     Store::open(StoreOptions { strict: true, w, ..options }).unwrap()
 }
 
-/// Two of three owners lose an acknowledged write to a failed sync, which `fail` brings about, and start again while
-/// the third one, which has it, does not answer.
+/// Has the syncs fail, and waits until the first two nodes have exited because of that.
+fn fail_and_exit(cluster: &mut Cluster, disk: &Preload) {
+    disk.order("fail");
+    for node in &mut cluster.nodes[..2] {
+        assert_eq!(node.process().wait().code(), Some(1));
+        node.process().logged.after("a sync failed");
+    }
+}
+
+/// Two of three owners lose an acknowledged write and end, which `fail` brings about. They start again while the third
+/// one, which has it, does not answer.
 fn outlives_failed_syncs(fail: impl FnOnce(&mut Cluster, &Preload)) {
     let Some(disk) = Preload::new("disk") else { return };
     let mut cluster = Cluster::new(3, 3);
@@ -41,8 +50,6 @@ fn outlives_failed_syncs(fail: impl FnOnce(&mut Cluster, &Preload)) {
     strict(&cluster, UNSYNCED, 3).put("acknowledged", "v").unwrap();
     fail(&mut cluster, &disk);
     for node in &mut cluster.nodes[..2] {
-        assert_eq!(node.process().wait().code(), Some(1));
-        node.process().logged.after("a sync failed");
         node.kill();
     }
     disk.order("");
@@ -65,7 +72,17 @@ fn outlives_failed_syncs(fail: impl FnOnce(&mut Cluster, &Preload)) {
 
 #[test]
 fn what_a_failed_sync_has_lost_is_not_said_to_be_missing() {
-    outlives_failed_syncs(|_, disk| disk.order("fail"));
+    outlives_failed_syncs(fail_and_exit);
+}
+
+#[test]
+fn nor_is_it_if_the_process_is_killed_before_it_learns_of_the_failure() {
+    outlives_failed_syncs(|cluster, disk| {
+        disk.order("kill");
+        for node in &mut cluster.nodes[..2] {
+            assert_eq!(node.process().wait().code(), None);
+        }
+    });
 }
 
 #[test]
@@ -82,6 +99,6 @@ fn nor_is_it_if_the_last_sync_of_a_process_fails_that_could_not_finish_its_reque
             node.process().signal("TERM");
         }
         cluster.nodes[..2].iter_mut().for_each(|node| drop(node.process().logged.after(OVERDUE)));
-        disk.order("fail");
+        fail_and_exit(cluster, disk);
     });
 }

@@ -3,11 +3,14 @@
  *      replaces them at times of its own, and no append passes such a replacement
  *   f  it fails with EIO, and what was written to the file since its last good sync reads as zeros: the system has
  *      dropped the pages that it could not write
+ *   k  on a segment, the pages are dropped in the same way, but the process is killed before it learns of that. As in
+ *      Linux, the next sync of that file then fails, in whichever process
  * Without one of them it syncs. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -72,9 +75,13 @@ static int is_segment(int file) {
 
 int fdatasync(int file) {
     while (order() == 'h' && is_segment(file)) usleep(HANG_US);
-    int fails = order() == 'f', kept = 0;
+    int kills = order() == 'k' && is_segment(file), fails = kills || order() == 'f', kept = 0;
     struct stat found;
     if (fstat(file, &found) != 0) return -1;
+    /* A file of this name exists while the error waits for the next sync. */
+    char unseen[4096];
+    snprintf(unseen, sizeof unseen, "%s.%lu", getenv("PRELOAD_ORDER"), (unsigned long)found.st_ino);
+    fails |= unlink(unseen) == 0;
     pthread_mutex_lock(&lock);
     for (int at = 0; at < count; at++) {
         if (writes[at].device != found.st_dev || writes[at].inode != found.st_ino) {
@@ -84,6 +91,10 @@ int fdatasync(int file) {
         }
     }
     count = kept;
+    if (kills) {
+        if (creat(unseen, 0600) < 0) abort();
+        raise(SIGKILL);
+    }
     pthread_mutex_unlock(&lock);
     if (fails) {
         errno = EIO;
