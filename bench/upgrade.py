@@ -151,15 +151,13 @@ class Redis:
 
 
 class SentinelClient(Redis):
-    """It connects to the master that a sentinel names. Nodes of 0.2.0 are no sentinels, so while only those answer, it
-    connects to any node."""
+    """It connects to the master that a sentinel names."""
 
     def __init__(self, ports: list[str]) -> None:
         super().__init__(ports)
         self.named_connections = 0
 
     def connect(self) -> resp.Redis:
-        has_sentinel = False
         self.ports.rotate(-1)
         for port in self.ports:
             try:
@@ -169,14 +167,11 @@ class SentinelClient(Redis):
                     address = [sentinel.reply("SENTINEL") for _ in range(int(length or 0))]
             except (resp.Refused, OSError):
                 continue
-            has_sentinel = True
             if address:
                 master = connect_to(str(address[1]))
                 self.named_connections += 1
                 return master
-        if has_sentinel:
-            raise ConnectionError("no sentinel names a master")
-        return connect_to(self.ports[0])
+        raise ConnectionError("no sentinel names a master")
 
 
 def queue(name: str, producer: Redis, worker: Redis) -> tuple[str, int]:
