@@ -353,6 +353,16 @@ fn a_connection_keeps_its_choices_until_reset() {
 }
 
 #[test]
+fn a_node_that_has_not_joined_does_not_deny_that_a_keyspace_exists() {
+    let mut stage = Stage::new();
+    stage.set_joined(false);
+    assert_eq!(stage.ask(ONE, "SELECT default"), "-CLUSTERDOWN this node has not joined a cluster yet");
+    stage.set_joined(true);
+    assert_eq!(stage.ask(ONE, "SELECT other"), "-ERR value is not an integer or out of range");
+    assert_eq!(stage.ask(ONE, "SELECT default"), "+OK");
+}
+
+#[test]
 fn a_monitor_is_shown_a_number_for_a_named_keyspace() {
     let mut stage = Stage::new();
     assert_eq!((stage.ask(ONE, "SELECT default"), stage.ask(TWO, "MONITOR")), ("+OK".into(), "+OK".into()));

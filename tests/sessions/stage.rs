@@ -33,8 +33,12 @@ const BOUND: &str = "192.0.2.1:7379";
 const SENTINEL: &str = "192.0.2.1:26379";
 
 /// Node 1 of three, which lead a sector each and one more. Node 3 is on another machine, with its port on loopback.
-/// The last field says whether node 1 reaches a majority.
-struct Nodes(Table, Option<Isolation>, bool);
+struct Nodes {
+    table: Table,
+    has_joined: bool,
+    isolation: Option<Isolation>,
+    reaches_majority: bool,
+}
 
 impl Nodes {
     fn new() -> Self {
@@ -48,7 +52,7 @@ impl Nodes {
         for (sector, id) in table.sectors.iter_mut().zip([1, 3, 2, 1]) {
             sector.slots = vec![Slot::Settled(NodeId(id))];
         }
-        Self(table, None, true)
+        Self { table, has_joined: true, isolation: None, reaches_majority: true }
     }
 }
 
@@ -57,19 +61,19 @@ impl Host for Nodes {
         NodeId(1)
     }
     fn table(&self) -> Option<&Table> {
-        Some(&self.0)
+        self.has_joined.then_some(&self.table)
     }
     fn isolation(&self) -> Option<Isolation> {
-        self.1
+        self.isolation
     }
     fn last_failure_of_peer(&self, _: Instant) -> Option<Instant> {
         None
     }
     fn leader(&self, shard: Shard) -> Option<NodeId> {
-        self.0.sector(shard.1).holders(1).next()
+        self.table.sector(shard.1).holders(1).next()
     }
     fn serving_leader(&self, shard: Shard) -> Option<NodeId> {
-        self.leader(shard).filter(|_| self.2)
+        self.leader(shard).filter(|_| self.reaches_majority)
     }
     fn link_to(&self, _: NodeId) -> Option<u32> {
         Some(0)
@@ -187,22 +191,27 @@ impl Stage {
     pub fn create_database(&mut self) {
         let keyspace =
             Keyspace { name: "redis-0".to_owned(), settings: KeyspaceSettings::strong(1, Durability::Os) };
-        self.nodes.0.keyspaces.insert(KeyspaceId::FIRST_STRONG, keyspace);
+        self.nodes.table.keyspaces.insert(KeyspaceId::FIRST_STRONG, keyspace);
     }
 
     /// Has the node be apart from its cluster.
     pub fn isolate(&mut self, why: Isolation) {
-        self.nodes.1 = Some(why);
+        self.nodes.isolation = Some(why);
     }
 
     /// Has the node lose or regain the majority of every shard's owners.
     pub fn set_majority(&mut self, is_reached: bool) {
-        self.nodes.2 = is_reached;
+        self.nodes.reaches_majority = is_reached;
+    }
+
+    /// Gives the node its table, or takes it away.
+    pub fn set_joined(&mut self, has_joined: bool) {
+        self.nodes.has_joined = has_joined;
     }
 
     /// Makes a node the leader of all sectors.
     pub fn set_leader(&mut self, node: u32) {
-        (0..self.nodes.0.sectors.len()).for_each(|sector| self.move_sector(sector, node));
+        (0..self.nodes.table.sectors.len()).for_each(|sector| self.move_sector(sector, node));
     }
 
     /// Connects a client to the port that is only a sentinel.
@@ -217,7 +226,7 @@ impl Stage {
 
     /// Gives a sector to another node.
     pub fn move_sector(&mut self, sector: usize, node: u32) {
-        self.nodes.0.sectors[sector].slots = vec![Slot::Settled(NodeId(node))];
+        self.nodes.table.sectors[sector].slots = vec![Slot::Settled(NodeId(node))];
     }
 
     pub fn open(&mut self, conn: ConnId) {

@@ -269,8 +269,8 @@ table! {
         "let clients cut this node off from other nodes, as the command `partition` of `gtstore dev` does. Use it \
          only for demonstrations, and never with data that matters");
     CHECK = node("check", Path("DIR"),
-        "check the data directory of a stopped node without changing it, and exit with 0 if it is intact, or with 1 \
-         if anything is damaged")
+        "check the data directory of a stopped node without changing its data, and exit with 0 if it is intact, or \
+         with 1 if anything is damaged")
         .place(Place::FlagOnly).by_hand();
     DUMP = node("dump", Path("DIR"), "print a data directory's log records as JSON Lines, and exit like `--check`")
         .place(Place::FlagOnly).by_hand();

@@ -6,6 +6,11 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table};
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
 use gtstore_values::events::Classes;
+use gtstore_values::reply::{Fate, Reply};
+
+/// The answer to a command that needs the table, while the node has none.
+pub(super) const NOT_JOINED: Reply =
+    Fate::Transient.fixed_error("CLUSTERDOWN this node has not joined a cluster yet");
 
 /// The sessions' configuration.
 #[derive(Clone, Debug)]

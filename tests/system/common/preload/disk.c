@@ -3,8 +3,8 @@
  *      replaces them at times of its own, and no append passes such a replacement
  *   f  it fails with EIO, and what was written to the file since its last good sync reads as zeros: the system has
  *      dropped the pages that it could not write
- *   k  on a segment, the pages are dropped in the same way, but the process is killed before it learns of that. As in
- *      Linux, the next sync of that file then fails, in whichever process
+ *   k  on a segment, it acts as if the system's own write-back had failed, and the process had been killed just before
+ *      this call. The pages are dropped, and the next sync of that file fails, in whichever process
  * Without one of them it syncs. */
 #define _GNU_SOURCE
 #include <errno.h>

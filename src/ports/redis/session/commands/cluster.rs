@@ -9,12 +9,13 @@
 use super::words::{map, number};
 use crate::redis::run::Database;
 use crate::redis::session::addresses::{Address, long_id, reachable};
+use crate::redis::session::host::NOT_JOINED;
 use crate::redis::session::state::Context;
 use bytes::Bytes;
 use gtstore_protocol::ring::{HASH_SLOTS, Table, hash_slot};
 use gtstore_protocol::types::{KeyspaceId, NodeId, SectorId};
 use gtstore_values::commands::integer;
-use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::reply::Reply;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::ops::RangeInclusive;
@@ -23,11 +24,7 @@ use std::ops::RangeInclusive;
 pub(in crate::redis::session) type Ranges = Vec<(RangeInclusive<u16>, String)>;
 
 pub(super) fn run(cx: &Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
-    let table = || {
-        cx.host
-            .table()
-            .ok_or(Fate::Transient.fixed_error("CLUSTERDOWN this node has not joined a cluster yet"))
-    };
+    let table = || cx.host.table().ok_or(NOT_JOINED);
     Ok(match (sub, args) {
         ("keyslot", [key]) => number(hash_slot(key)),
         ("countkeysinslot", [slot]) => Reply::count(keys_in_slot(cx, table()?, integer(slot)?)?.len()),

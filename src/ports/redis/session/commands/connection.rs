@@ -4,7 +4,7 @@ use super::words::{is, label, map, number, quote};
 use crate::redis::resp::Protocol;
 use crate::redis::run::Database;
 use crate::redis::session::access;
-use crate::redis::session::host::Host;
+use crate::redis::session::host::{Host, NOT_JOINED};
 use crate::redis::session::sentinel;
 use crate::redis::session::state::{Choices, Context, LoginState, Session};
 use crate::redis::session::tracking::{self, Mode};
@@ -144,8 +144,8 @@ pub(in crate::redis::session) fn database(host: &dyn Host, word: &[u8]) -> Resul
         }
         return Ok(Database::Numbered(number));
     }
-    let name = std::str::from_utf8(word).ok().filter(|name| !name.is_empty());
-    let found = name.and_then(|name| host.table()?.keyspace(name));
+    let name = std::str::from_utf8(word).ok().filter(|name| !name.is_empty()).ok_or(Reply::NOT_AN_INTEGER)?;
+    let found = host.table().ok_or(NOT_JOINED)?.keyspace(name);
     found.map(|(_, keyspace)| Database::named(&keyspace.name)).ok_or(Reply::NOT_AN_INTEGER)
 }
 

@@ -19,7 +19,7 @@ pub(super) use deliver::Readers;
 pub(super) use hub::Hub;
 pub(super) use subscriber::Subscriber;
 
-use super::host::Options;
+use super::host::{NOT_JOINED, Options};
 use super::pipeline::{PendingJob, Reach, Timed};
 use super::sentinel;
 use super::state::{Context, Session, Stage, Then};
@@ -37,8 +37,6 @@ use gtstore_values::reply::{Fate, Reply};
 use gtstore_values::table::{Own, PubSub};
 use gtstore_values::{is_for_sentinel, need_to_hear};
 use replies::Form;
-
-const NOT_JOINED: Reply = Fate::Transient.fixed_error("CLUSTERDOWN this node has not joined its cluster yet");
 
 /// Runs a pub/sub command with these arguments. The caller must pass the reply through [`unless_deferred`].
 pub(super) fn run(cx: &mut Context<'_>, command: PubSub, args: &[Bytes]) -> Result<Reply, Reply> {
