@@ -122,8 +122,19 @@ fn plan(store: &mut Store, asked: &Restore, head: &Head, tail: &Tail) -> Result<
             format!("the backup has no keyspace {name:?}; it has {names}"),
         ));
     }
-    let wanted = head.keyspaces.iter().filter(|saved| asked.wants(saved));
-    wanted.filter_map(|saved| Staging::plan(store, &table, (head, tail), saved, asked).transpose()).collect()
+    let (mut stagings, mut conflict, mut others) = (Vec::new(), None, Vec::new());
+    for saved in head.keyspaces.iter().filter(|saved| asked.wants(saved)) {
+        match Staging::plan(store, &table, (head, tail), saved, asked) {
+            Err(failure) if failure.exit == Exit::Conflict && conflict.is_none() => conflict = Some(failure),
+            Err(failure) if failure.exit == Exit::Conflict => others.push(&saved.name),
+            planned => stagings.extend(planned?),
+        }
+    }
+    match conflict {
+        None => Ok(stagings),
+        Some(failure) if others.is_empty() => Err(failure),
+        Some(failure) => Err(failure.followed_by(&format!("Also refused: {}.", joined(others, ", ")))),
+    }
 }
 
 /// Returns the cluster's time, and waits briefly if that is before the backup's snapshot. Strong keys must be restored

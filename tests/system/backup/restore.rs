@@ -90,6 +90,19 @@ fn edited(cluster: &Cluster, edit_head: fn(&mut Head), edit_entry: fn(&mut Entry
 }
 
 #[test]
+fn a_refused_restore_names_all_keyspaces_that_are_in_its_way() {
+    let cluster = Cluster::new(1, 1);
+    for keyspace in ["carts", "orders", "stock"] {
+        cluster.create_keyspace(keyspace, Conflict::Lww, Durability::Sync);
+        fill(&cluster, keyspace, 0..1, 10);
+    }
+    let directory = cluster.path("backups");
+    json(&cluster, &["backup", "create", text(&directory)]);
+    let why = refusal(run(&cluster, &["backup", "restore", text(&directory)]), 6);
+    assert!(why.contains("\"carts\" has keys") && why.contains("Also refused: orders, stock."), "{why}");
+}
+
+#[test]
 fn five_nodes_are_restored_into_three_and_into_one_with_collections_siblings_and_expiries() {
     let mut source = Cluster::new(5, 3);
     fill_everything(&mut source);
