@@ -146,7 +146,7 @@ fn line(tally: &Tally, seen: &Seen) -> String {
         format!("All {copies} copies have arrived, {} sent", human_bytes(bytes))
     } else {
         let rate = sums.bytes_per_second.map(|rate| format!(", {} a second", human_bytes(rate)));
-        let left = sums.seconds_left.map(|seconds| format!(", about {} left", human_span(seconds)));
+        let left = time_left(&sums).map(|left| format!(", about {left} left"));
         let (rate, left) = (rate.unwrap_or_default(), left.unwrap_or_default());
         format!("{done} of {copies} copies have arrived, {} sent{rate}{left}", human_bytes(bytes))
     };
@@ -164,6 +164,12 @@ fn line(tally: &Tally, seen: &Seen) -> String {
     seen.names.label_text(&text)
 }
 
+/// The estimate for people. It is left out while it is 0 and copies are still to come, because their sources may not
+/// have counted their keys yet.
+fn time_left(sums: &Sums) -> Option<String> {
+    sums.seconds_left.filter(|&seconds| seconds > 0 || sums.done == sums.copies).map(human_span)
+}
+
 /// A row for each pair of nodes.
 fn rows(tally: &Tally, format: Format) -> Vec<Vec<String>> {
     let row = |((from, to), sums): (&(NodeId, NodeId), &Sums)| -> Vec<String> {
@@ -174,7 +180,7 @@ fn rows(tally: &Tally, format: Format) -> Vec<Vec<String>> {
             let share = bar(Screen::stdout(), sums.progress_percent(), 100, BAR_CELLS);
             row.extend([format!("{}/{}", sums.done, sums.copies), share]);
             row.extend([format!("{}/{}", sums.keys, sums.keys_total), human_bytes(sums.bytes)]);
-            row.extend([rate.map(human_bytes), left.map(human_span)].map(cell));
+            row.extend([rate.map(human_bytes), time_left(sums)].map(cell));
         } else {
             let counts = [sums.done, sums.copies, sums.keys, sums.keys_total, sums.bytes];
             row.extend(counts.map(|count| count.to_string()));
@@ -189,4 +195,19 @@ fn json(tally: &Tally, seen: &Seen) -> Map<String, Value> {
     let mut all = tally.json();
     all.insert("silent".to_owned(), seen.silent.keys().map(|node| node.0).collect());
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_estimate_of_0_is_shown_only_once_all_copies_have_arrived() {
+        let shown = |done, seconds| {
+            time_left(&Sums { copies: 2, done, seconds_left: Some(seconds), ..Sums::default() })
+        };
+        assert_eq!(shown(1, 0), None);
+        assert_eq!(shown(1, 3).unwrap(), "3 s");
+        assert_eq!(shown(2, 0).unwrap(), "0 s");
+    }
 }
