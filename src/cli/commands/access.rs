@@ -362,7 +362,8 @@ A cluster that 'gtstore serve' runs is secure. Administer it with --cluster-key 
 
 A new cluster whose manager starts with --tls is secure ('gtstore help certs'). To secure an open
 one while it serves, restart the manager and then each node with --tls, give the clients their
-logins, and run 'close'. 'status' shows the nodes and clients that are not ready.
+logins, and run 'close'. 'status' shows the nodes and clients that are not ready. All managers share
+one row, which has the mode of the acting manager, and the clients that any of them has seen.
 
 'close' lists the clients that it would cut off while they read or write keys, and asks; -y, --yes
 answers. It refuses while a node is away or has no certificate; --force locks such nodes and clients
