@@ -7,6 +7,7 @@
 mod list;
 mod meter;
 mod spare;
+mod write_back;
 
 pub(crate) use list::ListFile;
 
@@ -249,27 +250,6 @@ impl Files {
             }
         }
         Ok(unwritten)
-    }
-
-    /// Records a failed write-back of the log that the last process has not seen, because it was killed first. The
-    /// kernel keeps such an error for the next sync of that file, even through a new handle. Call this before recovery.
-    ///
-    /// # Errors
-    /// A message, if the segments cannot be listed or the failure cannot be recorded.
-    pub fn record_unseen_failure(&mut self) -> Result<(), String> {
-        let files = self.list().map_err(|error| format!("the data directory: {error}"))?;
-        for segment in files.into_iter().filter(|file| matches!(file, FileName::Segment(_))) {
-            // Recovery deals with a segment that cannot be opened.
-            if let Ok(open) = File::open(self.path_of(segment))
-                && let Err(error) = open.sync_data()
-            {
-                log::warn!("{} cannot be synced, so it may lack its last writes: {error}", segment.to_text());
-                self.record_failed_sync().map_err(|error| {
-                    format!("a failed sync cannot be recorded, so reboot before the next start: {error}")
-                })?;
-            }
-        }
-        Ok(())
     }
 
     /// Makes the next start doubt all unsynced writes. The kernel will not report the failure again.

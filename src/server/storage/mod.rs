@@ -33,6 +33,7 @@ use gtstore_access::sync::ToNode;
 use gtstore_access::{self as access, Exposure, NodeInput};
 use gtstore_engine::DiskRequest;
 use gtstore_node::Node;
+use gtstore_node::identity::Identity;
 use gtstore_node::io::{Answers, Input, Output};
 use gtstore_ports::history::entry::HISTORY;
 use gtstore_ports::history::{Post, ServerState};
@@ -132,7 +133,7 @@ fn run_once(
     // Apply a secure cluster's limits on unauthenticated connections already during recovery.
     net.set_closed(access.list().mode.is_closed());
     let (node, kept) = probes::answer_during(&mut net, || {
-        files.record_unseen_failure()?;
+        Identity::check_after_kill(&mut files, options.boot_id, Files::is_written_back)?;
         Node::open(&mut files, options)
     })?;
     let readers = Readers::start(&files, &net.waker())

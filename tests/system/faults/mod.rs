@@ -11,5 +11,5 @@ mod inspect;
 mod kill;
 mod slow_sync;
 pub mod small_disk;
-mod strace;
+pub mod strace;
 mod sync_error;

@@ -9,10 +9,43 @@ use tempfile::TempDir;
 
 /// The size of an image: enough for btrfs. The file is sparse.
 const IMAGE_BYTES: u64 = 512 << 20;
+/// The size of a device that can fail.
+const DEVICE_BYTES: u64 = 32 << 20;
 
 /// Unmounted when it is dropped. Declare it before what uses it.
 pub struct SmallDisk {
     dir: TempDir,
+}
+
+/// An ext4 on a device whose writes can fail. It has no journal, whose failure would make it read-only.
+pub struct FailingDisk {
+    pub mounted: SmallDisk,
+    /// The file system that holds the device's image.
+    pool: SmallDisk,
+}
+
+impl FailingDisk {
+    pub fn new() -> Option<Self> {
+        let (pool, dir) = (SmallDisk::tmpfs(DEVICE_BYTES)?, tempfile::tempdir().unwrap());
+        let image = pool.dir.path().join("image");
+        File::create(&image).unwrap().set_len(DEVICE_BYTES).unwrap();
+        run(&["mkfs.ext4", "-q", "-b", "4096", "-O", "^has_journal"], &image)?;
+        run(&["mount", "-o", "loop,errors=continue", image.to_str().unwrap()], dir.path())?;
+        Some(Self { mounted: SmallDisk { dir }, pool })
+    }
+
+    /// Fails all writes during `action`, by giving the image's blocks to another file. The device then has its earlier
+    /// contents again.
+    pub fn fail_during(&self, action: impl FnOnce()) {
+        let path = self.pool.dir.path().join("image");
+        let contents = fs::read(&path).unwrap();
+        let mut image = File::create(&path).unwrap();
+        image.set_len(DEVICE_BYTES).unwrap();
+        self.pool.fill();
+        action();
+        self.pool.unload();
+        image.write_all(&contents).unwrap();
+    }
 }
 
 /// Runs a command with a path as its last word. None, and a line that says so, if it fails.

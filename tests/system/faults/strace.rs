@@ -20,10 +20,12 @@ impl Trace {
     pub fn injecting(dir: &Path, injection: &str) -> Option<Self> {
         let log = dir.join("strace");
         let inject = format!("inject={injection}");
-        let options =
-            ["strace", "-D", "-f", "-q", "--seccomp-bpf", "-e", "trace=fdatasync,fsync", "-e", &inject];
+        let traced = format!("trace=fdatasync,fsync,{}", injection.split(':').next().unwrap());
+        // With that filter, strace 6.1 injects no signal.
+        let filter = (!injection.contains(":signal=")).then_some("--seccomp-bpf");
+        let options = ["strace", "-D", "-f", "-q", "-e", &traced, "-e", &inject].into_iter().chain(filter);
         let log_text = log.to_string_lossy();
-        let words = options.into_iter().chain(["-o", &log_text]).map(str::to_owned).collect();
+        let words = options.chain(["-o", &log_text]).map(str::to_owned).collect();
         let trace = Self { words, log };
         let tried = Command::new(&trace.words[0]).args(&trace.words[1..]).arg("true").output();
         match tried {

@@ -5,9 +5,13 @@ use crate::common::client::{Client, terms, time_left};
 use crate::common::cluster::Cluster;
 use crate::common::preload::Preload;
 use crate::common::wait_until;
+use crate::faults::small_disk::FailingDisk;
+use crate::faults::strace::Trace;
 use gtstore::client::{Store, StoreOptions};
 use gtstore_protocol::ring::{Conflict, Durability};
 use gtstore_protocol::wire::client::{ClientRequest, DataRequest};
+use rustix::fs::{Advice, fadvise};
+use std::fs::File;
 
 /// Acknowledged once it is written to the file.
 const UNSYNCED: &str = "unsynced";
@@ -31,11 +35,23 @@ fn fail_and_exit(cluster: &mut Cluster, disk: &Preload) {
     }
 }
 
+/// Has the write-backs of the first two nodes fail, and kills them before their next sync. The error is reported only
+/// to a process that runs with `disk` loaded.
+fn fail_and_kill(cluster: &mut Cluster, disk: &Preload) {
+    disk.order("kill");
+    for node in &mut cluster.nodes[..2] {
+        assert_eq!(node.process().wait().code(), None);
+    }
+}
+
+fn outlives_failed_syncs(fail: impl FnOnce(&mut Cluster, &Preload)) {
+    outlives_failed_syncs_of(Cluster::new(3, 3), fail);
+}
+
 /// Two of three owners lose an acknowledged write and end, which `fail` brings about. They start again while the third
 /// one, which has it, does not answer.
-fn outlives_failed_syncs(fail: impl FnOnce(&mut Cluster, &Preload)) {
+fn outlives_failed_syncs_of(mut cluster: Cluster, fail: impl FnOnce(&mut Cluster, &Preload)) {
     let Some(disk) = Preload::new("disk") else { return };
-    let mut cluster = Cluster::new(3, 3);
     for at in 0..2 {
         cluster.nodes[at].kill();
         disk.load_into(&mut cluster.nodes[at]);
@@ -77,10 +93,38 @@ fn what_a_failed_sync_has_lost_is_not_said_to_be_missing() {
 
 #[test]
 fn nor_is_it_if_the_process_is_killed_before_it_learns_of_the_failure() {
+    outlives_failed_syncs(fail_and_kill);
+}
+
+#[test]
+fn nor_is_it_if_a_real_device_fails_the_sync_in_which_the_process_is_killed() {
+    let (Some(first), Some(second)) = (FailingDisk::new(), FailingDisk::new()) else { return };
+    let (disks, mut cluster) = ([first, second], Cluster::new(0, 3));
+    disks.iter().for_each(|disk| cluster.add_node_in(&disk.mounted.node_dir(), &[]));
+    cluster.add_node(&[]);
+    cluster.settle();
+    outlives_failed_syncs_of(cluster, |cluster, _| {
+        for (node, disk) in cluster.nodes.iter_mut().zip(&disks) {
+            node.kill();
+            // This stands for the killed process's sync, which has taken the file's report of the error.
+            let segment = File::open(node.dir.join(format!("log-{:016x}", 0))).unwrap();
+            disk.fail_during(|| drop(segment.sync_data().unwrap_err()));
+            fadvise(&segment, 0, None, Advice::DontNeed).unwrap();
+        }
+    });
+}
+
+#[test]
+fn nor_is_it_if_the_next_start_is_killed_while_it_asks_for_the_error() {
+    let traces = tempfile::tempdir().unwrap();
+    let Some(trace) = Trace::injecting(traces.path(), "syncfs:signal=KILL") else { return };
     outlives_failed_syncs(|cluster, disk| {
-        disk.order("kill");
+        fail_and_kill(cluster, disk);
         for node in &mut cluster.nodes[..2] {
+            trace.over(node);
+            node.launch(Some(&cluster.manager.addr()));
             assert_eq!(node.process().wait().code(), None);
+            node.under(&[]);
         }
     });
 }

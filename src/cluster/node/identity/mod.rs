@@ -21,7 +21,8 @@
 //! detect a restored directory with or without it.
 //!
 //! A process that is killed loses nothing that it has written, so a start changes the boot id only for a loss that it
-//! has found. Recovery cuts off the signs of such a loss, so the doubt is made durable first.
+//! has found. Recovery cuts off the signs of such a loss, so the doubt is made durable first. Asking the kernel for
+//! failed writes uses up its report of them, so the boot id is also changed while a start waits for that answer.
 //!
 //! A node must be able to start on a full disk, to serve reads. So the two blocks are overwritten in place, one after
 //! the other, and the block with more starts wins. An incarnation begins when both are durable: if one is lost later,
@@ -364,6 +365,29 @@ impl Identity {
             Some(stored) => Self { stopped_at: Some(position), ..stored }.overwrite(storage),
             None => Ok(()),
         }
+    }
+
+    /// Unless the last process has stopped in order, asks `is_written_back` whether the disk has stored its unsynced
+    /// writes, and makes [`raise`](Self::raise) doubt them if not. The answer is given only once, and this process may
+    /// be killed too. So the doubt is recorded first, and withdrawn after a good answer.
+    ///
+    /// # Errors
+    /// A message, if the disk fails.
+    pub fn check_after_kill<S: Storage>(
+        storage: &mut S,
+        boot_id: u64,
+        is_written_back: impl FnOnce(&mut S) -> bool,
+    ) -> Result<(), String> {
+        let file = storage.read(FileName::Identity).map_err(|error| format!("the identity file: {error}"))?;
+        // An overwrite would hide a damaged block from `raise`, which takes it as a reason for doubt.
+        let stored = file.filter(|file| !is_worn(file)).and_then(|file| Self::decode(&file).ok());
+        let Some(stored) = stored.filter(|stored| stored.stopped_at.is_none()) else { return Ok(()) };
+        let doubting = Self { boot_id: !boot_id, ..stored.clone() };
+        doubting.overwrite(storage).map_err(|error| cannot_write(&error))?;
+        if is_written_back(storage) {
+            stored.overwrite(storage).map_err(|error| cannot_write(&error))?;
+        }
+        Ok(())
     }
 
     /// Reads a directory's identity, or creates one for an empty directory, and durably begins a new incarnation. Call

@@ -181,6 +181,34 @@ fn doubts(disk: &mut SimDisk, boot_id: u64, end: u64) -> bool {
     raised.lost_unsynced
 }
 
+#[test]
+fn after_a_kill_only_a_good_answer_about_the_write_back_leaves_no_doubt() {
+    let mut killed = SimDisk::default();
+    assert!(!doubts(&mut killed, 1, 0));
+    killed.set_capacity(Some(0));
+    let doubts_after = |mut disk: SimDisk, boot_id, answer| {
+        let ask = |disk: &mut SimDisk| {
+            assert!(doubts(&mut disk.clone(), boot_id, 9), "a kill at this point would lose the answer");
+            answer
+        };
+        Identity::check_after_kill(&mut disk, boot_id, ask).unwrap();
+        doubts(&mut disk, boot_id, 9)
+    };
+    assert!(!doubts_after(killed.clone(), 1, true));
+    assert!(doubts_after(killed.clone(), 1, false));
+    assert!(doubts_after(killed.clone(), 2, true), "the machine has rebooted");
+    killed.flip(FileName::Identity, 0, 1);
+    assert!(doubts_after(killed, 1, true), "a block was damaged");
+}
+
+#[test]
+fn a_first_start_and_one_after_an_orderly_stop_do_not_ask_about_the_write_back() {
+    for mut disk in [SimDisk::default(), stopped()] {
+        Identity::check_after_kill(&mut disk, 1, |_| panic!("it waits for the whole file system")).unwrap();
+        assert!(!doubts(&mut disk, 1, 9));
+    }
+}
+
 fn stop(disk: &mut SimDisk, boot_id: u64, position: u64) {
     let life = Identity::decode(&disk.read(FileName::Identity).unwrap().unwrap()).unwrap().incarnation;
     Identity::mark_stop(disk, &[life], boot_id, position).unwrap();
