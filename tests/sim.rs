@@ -30,9 +30,12 @@ fn sweep(scenario: Scenario, seeds: impl IntoIterator<Item = u64>) {
 
 #[test]
 fn one_seed_of_each_main_scenario_keeps_every_promise() {
-    for scenario in [Eventual, Strong, Transactions, Redis, Backups, Managers] {
-        sweep(scenario, [0]);
-    }
+    // They run side by side, because no other test keeps the remaining cores busy.
+    std::thread::scope(|threads| {
+        for scenario in [Eventual, Strong, Transactions, Redis, Backups, Managers] {
+            threads.spawn(move || sweep(scenario, [0]));
+        }
+    });
 }
 
 #[test]

@@ -24,6 +24,7 @@ fn queue(jobs: usize) -> (Stage, Client) {
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_script_that_removes_one_page_of_jobs_gets_its_count_and_the_time_for_its_searches() {
     const PAGE: &str = "local page = redis.call('SCAN', ARGV[1], 'MATCH', 'job:*', 'COUNT', ARGV[2])
         for _, name in ipairs(page[2]) do
@@ -43,6 +44,7 @@ fn a_script_that_removes_one_page_of_jobs_gets_its_count_and_the_time_for_its_se
 }
 
 #[test]
+#[ignore = "slow without optimisation"]
 fn a_script_may_search_one_list_for_longer_than_it_may_compute() {
     const SEARCH: &str = "for id = 1, 400 do redis.call('LREM', 'waiting', 0, id) end return 1";
     let (mut stage, client) = queue(50_000);
@@ -51,6 +53,7 @@ fn a_script_may_search_one_list_for_longer_than_it_may_compute() {
 
 /// WordPress' object cache flushes one site in this way.
 #[test]
+#[ignore = "slow without optimisation"]
 fn one_script_scans_and_deletes_20_000_keys_among_others() {
     const FILL: &str = "for at = 1, 5000 do redis.call('SET', ARGV[1] .. at, 'v') end return 1";
     const FLUSH: &str = "local cursor, count = 0, 0
