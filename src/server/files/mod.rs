@@ -645,17 +645,20 @@ mod tests {
         fs::write(&path, vec![1; 5 * PAGE]).unwrap();
         let file = File::open(&path).unwrap();
         file.sync_data().unwrap();
-        // A probe of an uncached page starts a disk read, and can succeed if that finishes first. So a page counts as
-        // cached only if all five probes find it.
+        // A read that must not wait is no probe, because it starts a disk read and succeeds if that finishes first.
+        let bytes_from_disk = || {
+            let counts = fs::read_to_string("/proc/thread-self/io").unwrap_or_default();
+            counts.lines().find(|line| line.starts_with("read_bytes")).map(str::to_owned)
+        };
         let is_cached_after = |offset, length, looked_at| {
-            (0..5).all(|_| {
-                fs::read(&path).unwrap();
-                forget_cached(&file, offset, length);
-                Platform::current().read_cached(&file, looked_at, &mut [0]).is_ok()
-            })
+            fs::read(&path).unwrap();
+            forget_cached(&file, offset, length);
+            let before = bytes_from_disk();
+            file.read_exact_at(&mut [0], looked_at).unwrap();
+            bytes_from_disk() == before
         };
         if is_cached_after(0, 0, 0) {
-            return tell_left_out("this file system has files in memory alone");
+            return tell_left_out("this file system has files in memory alone, or its reads are not counted");
         }
         for end in [100, 3 * PAGE as u64 + 99] {
             assert!(!is_cached_after(100, 3 * PAGE as u64, end), "byte {end}");
