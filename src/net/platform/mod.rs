@@ -5,7 +5,7 @@
 //! | this one | the choice of platform, the boot id, the clock and socket options |
 //! | `disk` | syncing a file system, preallocation and the page cache |
 //! | `mount` | telling one mount of a file system from the next |
-//! | `process` | the memory, descriptors, signals and priority of processes |
+//! | `process` | the memory, disk reads, descriptors, signals and priority of processes |
 //! | `unacknowledged` | how much of what was written to a socket its peer has not taken |
 //! | `memory` | the memory limit of the machine and of control groups |
 //!

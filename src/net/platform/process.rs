@@ -29,6 +29,13 @@ impl Platform {
         times.next().zip(times.next()).unwrap_or_else(|| (crate::clock::process_cpu_us(), 0))
     }
 
+    /// The bytes that the calling thread has read from disks, as opposed to the page cache; 0 if unknown.
+    #[must_use]
+    pub fn thread_disk_read_bytes(self) -> u64 {
+        let counts = self.kernel_text("/proc/thread-self/io");
+        counts.lines().find_map(|line| line.strip_prefix("read_bytes: ")?.parse().ok()).unwrap_or(0)
+    }
+
     /// Whether this process ignores `signal`. The fallback says no, because `sigaction` would need unsafe code.
     #[must_use]
     pub fn ignores(self, signal: i32) -> bool {

@@ -46,7 +46,7 @@ fn the_fallbacks_know_nothing_that_only_linux_shows() {
     let platform = Platform::Portable;
     assert_eq!((platform.boot_id(), platform.memory_limit().bytes()), (None, None));
     assert_eq!((platform.resident_bytes(), platform.anonymous_bytes()), (0, 0));
-    assert_eq!(platform.mount_id(&file_with("")), 0);
+    assert_eq!((platform.mount_id(&file_with("")), platform.thread_disk_read_bytes()), (0, 0));
     assert!(!platform.ignores(SIGPIPE));
 }
 

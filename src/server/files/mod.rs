@@ -646,10 +646,7 @@ mod tests {
         let file = File::open(&path).unwrap();
         file.sync_data().unwrap();
         // A read that must not wait is no probe, because it starts a disk read and succeeds if that finishes first.
-        let bytes_from_disk = || {
-            let counts = fs::read_to_string("/proc/thread-self/io").unwrap_or_default();
-            counts.lines().find(|line| line.starts_with("read_bytes")).map(str::to_owned)
-        };
+        let bytes_from_disk = || Platform::current().thread_disk_read_bytes();
         let is_cached_after = |offset, length, looked_at| {
             fs::read(&path).unwrap();
             forget_cached(&file, offset, length);
