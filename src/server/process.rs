@@ -3,6 +3,7 @@
 use gtstore_net::platform::Platform;
 use rustix::process::{Resource, Rlimit, getpid, getrlimit, setrlimit};
 use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::{flag, low_level};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -13,25 +14,52 @@ const OPEN_FILES_WANTED: u64 = 16_384;
 struct StandIn {
     signal: i32,
     is_active: Arc<AtomicBool>,
+    has_come: Arc<AtomicBool>,
+}
+
+impl StandIn {
+    fn install(signal: i32) -> Option<Self> {
+        let (is_active, has_come) = (Arc::new(AtomicBool::new(true)), Arc::default());
+        let ends = match getpid().is_init() {
+            true => flag::register_conditional_shutdown(signal, 128 + signal, Arc::clone(&is_active)),
+            false => flag::register_conditional_default(signal, Arc::clone(&is_active)),
+        };
+        ends.and_then(|_| flag::register(signal, Arc::clone(&has_come))).ok()?;
+        Some(Self { signal, is_active, has_come })
+    }
 }
 
 static STAND_INS: OnceLock<Vec<StandIn>> = OnceLock::new();
 
+fn stand_ins() -> &'static [StandIn] {
+    STAND_INS.get_or_init(|| heeded(&[SIGTERM, SIGINT]).into_iter().filter_map(StandIn::install).collect())
+}
+
 /// Makes SIGTERM and SIGINT end this process if it is PID 1 of a container, to which the kernel delivers only signals
 /// that have a handler. The exit code is then 128 plus the signal, as a shell reports it. Call this first in `main`.
 pub fn end_at_signals() {
-    let stand_in = |signal| {
-        let is_active = Arc::new(AtomicBool::new(true));
-        let registered =
-            signal_hook::flag::register_conditional_shutdown(signal, 128 + signal, Arc::clone(&is_active));
-        registered.ok().map(|_| StandIn { signal, is_active })
-    };
     if getpid().is_init() {
-        STAND_INS.get_or_init(|| heeded(&[SIGTERM, SIGINT]).into_iter().filter_map(stand_in).collect());
+        stand_ins();
     }
 }
 
-/// Says that these signals now have handlers of their own, so that [`end_at_signals`] no longer applies to them.
+/// Runs `work` to its end. A SIGTERM or SIGINT that would have ended the process meanwhile does so afterwards. The
+/// first call must come before [`take_over`].
+pub(super) fn with_signals_held<T>(work: impl FnOnce() -> T) -> T {
+    let held: Vec<_> = stand_ins().iter().filter(|it| it.is_active.swap(false, Ordering::SeqCst)).collect();
+    let outcome = work();
+    for stand_in in held {
+        stand_in.is_active.store(true, Ordering::SeqCst);
+        if stand_in.has_come.load(Ordering::SeqCst)
+            && let Err(error) = low_level::raise(stand_in.signal)
+        {
+            log::warn!("signal {} is lost, so send it again: {error}", stand_in.signal);
+        }
+    }
+    outcome
+}
+
+/// Says that these signals now have handlers of their own, so that they no longer end the process at once.
 pub fn take_over(signals: &[i32]) {
     for stand_in in STAND_INS.get().into_iter().flatten().filter(|it| signals.contains(&it.signal)) {
         stand_in.is_active.store(false, Ordering::SeqCst);

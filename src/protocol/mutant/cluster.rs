@@ -148,7 +148,7 @@ with_strong_bugs! {
     IgnoreSyncFailed,
     /// The on-disk marker of a clean shutdown stays when the node runs again, and so hides a later power loss.
     KeepStopMark,
-    /// If a node is killed during startup, before it has read its log, its next start assumes that all unsynced writes
+    /// If a node is killed during recovery, before it has read its log, its next start assumes that all unsynced writes
     /// may be lost, although the machine has not lost power.
     DoubtKilledStart,
     /// Recovery truncates the end of the log at a gap before it has durably recorded that unsynced writes may be lost.

@@ -37,6 +37,9 @@ impl Files {
         let is_in_tail = |file: &FileName| matches!(file, FileName::Segment(start) if *start >= high_water);
         let tail = self.list()?.into_iter().filter(is_in_tail);
         // Recovery deals with a segment that cannot be opened.
-        tail.flat_map(|file| File::open(self.path_of(file))).try_for_each(|segment| segment.sync_data())
+        let segments = tail.flat_map(|file| File::open(self.path_of(file)));
+        // Ask each of them, or recovery would fail at the error that a later one still has.
+        let errors: Vec<_> = segments.filter_map(|segment| segment.sync_data().err()).collect();
+        errors.into_iter().next().map_or(Ok(()), Err)
     }
 }

@@ -22,6 +22,7 @@ use super::logging::announce;
 use super::memory::{self, MemorySettings};
 use super::notify;
 use super::ports::web::Web;
+use super::process::with_signals_held;
 use super::read_thread::Readers;
 use super::server::{self, Server, listen};
 use super::settings::{self as shared, Reloads, table};
@@ -133,7 +134,10 @@ fn run_once(
     // Apply a secure cluster's limits on unauthenticated connections already during recovery.
     net.set_closed(access.list().mode.is_closed());
     let (node, kept) = probes::answer_during(&mut net, || {
-        Identity::check_after_kill(&mut files, options.boot_id, Files::is_written_back)?;
+        // A start that ends during this check makes the next one doubt its unsynced writes.
+        with_signals_held(|| {
+            Identity::check_after_kill(&mut files, options.boot_id, Files::is_written_back)
+        })?;
         Node::open(&mut files, options)
     })?;
     let readers = Readers::start(&files, &net.waker())

@@ -11,7 +11,9 @@ use gtstore::client::{Store, StoreOptions};
 use gtstore_protocol::ring::{Conflict, Durability};
 use gtstore_protocol::wire::client::{ClientRequest, DataRequest};
 use rustix::fs::{Advice, fadvise};
+use rustix::process::Signal;
 use std::fs::File;
+use std::os::unix::process::ExitStatusExt;
 
 /// Acknowledged once it is written to the file.
 const UNSYNCED: &str = "unsynced";
@@ -127,6 +129,22 @@ fn nor_is_it_if_the_next_start_is_killed_while_it_asks_for_the_error() {
             node.under(&[]);
         }
     });
+}
+
+#[test]
+fn a_stop_signal_while_a_start_asks_for_the_error_ends_it_and_leaves_no_doubt() {
+    let traces = tempfile::tempdir().unwrap();
+    let Some(trace) = Trace::injecting(traces.path(), "syncfs:signal=TERM") else { return };
+    let mut cluster = Cluster::new(1, 1);
+    let (manager, node) = (cluster.manager.addr(), &mut cluster.nodes[0]);
+    node.kill();
+    // A doubt would be recorded in this file.
+    let identity = node.dir.join("identity");
+    let before = std::fs::read(&identity).unwrap();
+    trace.over(node);
+    node.launch(Some(&manager));
+    assert_eq!(node.process().wait().signal(), Some(Signal::TERM.as_raw()));
+    assert!(std::fs::read(&identity).unwrap() == before);
 }
 
 #[test]

@@ -367,9 +367,9 @@ impl Identity {
         }
     }
 
-    /// Unless the last process has stopped in order, asks `is_written_back` whether the disk has stored its unsynced
-    /// writes, and makes [`raise`](Self::raise) doubt them if not. The answer is given only once, and this process may
-    /// be killed too. So the doubt is recorded first, and withdrawn after a good answer.
+    /// Unless an orderly stop is recorded, asks `is_written_back` whether the disk has stored the last process's
+    /// unsynced writes, and makes [`raise`](Self::raise) doubt them if not. The answer is given only once, and this
+    /// process may be killed too. So the doubt is recorded first, and withdrawn after a good answer.
     ///
     /// # Errors
     /// A message, if the disk fails.
@@ -404,7 +404,7 @@ impl Identity {
         let read = storage.read(FileName::Identity).map_err(|error| format!("the identity file: {error}"))?;
         let length = read.as_ref().map_or(0, Bytes::len);
         let has_both = length >= BLOCK_BYTES + SLOT_BYTES;
-        let is_worn = read.as_ref().is_some_and(|bytes| has_both && is_worn(bytes));
+        let is_worn = read.as_ref().is_some_and(is_worn);
         let before = match read {
             Some(bytes) => Some(Self::decode(&bytes).map_err(|error| {
                 format!(
@@ -466,7 +466,7 @@ fn blocks(file: &Bytes) -> [Bytes; 2] {
     [0, BLOCK_BYTES].map(|from| file.slice(from.min(file.len())..(from + BLOCK_BYTES).min(file.len())))
 }
 
-/// Whether either block is damaged.
+/// Whether either block is damaged or missing.
 fn is_worn(file: &Bytes) -> bool {
     blocks(file).iter().any(|block| Identity::decode_block(block).is_err())
 }

@@ -197,6 +197,10 @@ fn after_a_kill_only_a_good_answer_about_the_write_back_leaves_no_doubt() {
     assert!(!doubts_after(killed.clone(), 1, true));
     assert!(doubts_after(killed.clone(), 1, false));
     assert!(doubts_after(killed.clone(), 2, true), "the machine has rebooted");
+    let mut cut = killed.clone();
+    cut.set_capacity(None);
+    cut.truncate(FileName::Identity, BLOCK_BYTES as u64).unwrap();
+    assert!(doubts_after(cut, 1, true), "a block is missing");
     killed.flip(FileName::Identity, 0, 1);
     assert!(doubts_after(killed, 1, true), "a block was damaged");
 }

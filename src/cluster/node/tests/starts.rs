@@ -1,6 +1,7 @@
 //! Processes that are killed while they write or start, and the losses that must not be taken for such a kill.
 
 use super::*;
+use crate::identity::Identity;
 use gtstore_engine::testing::DiskCall;
 use gtstore_engine::{FileName, SEGMENT_HEADER_BYTES, Storage};
 
@@ -24,9 +25,19 @@ fn written(value: &'static str) -> (SimDisk, FileName, Vec<u8>) {
 
 /// Simulates a kill of a starting node after each of its disk operations. Returns whether each following start suspects
 /// a loss of unsynced writes, with consecutive equal results merged.
-fn verdicts_after_kills(mut disk: SimDisk, planted: Planted) -> Vec<bool> {
+fn verdicts_after_kills(disk: SimDisk, planted: Planted) -> Vec<bool> {
+    verdicts_after_kills_from(disk, planted, |_| ())
+}
+
+/// The same for a start that does `first` before it opens the node.
+fn verdicts_after_kills_from(
+    mut disk: SimDisk,
+    planted: Planted,
+    first: impl FnOnce(&mut SimDisk),
+) -> Vec<bool> {
     let open = |disk: &mut SimDisk| Node::open(disk, Options { planted, ..options("node1") }).unwrap();
     disk.record();
+    first(&mut disk);
     open(&mut disk);
     let (mut replay, mut verdicts) = (disk.replay(), Vec::new());
     while replay.step() {
@@ -37,7 +48,7 @@ fn verdicts_after_kills(mut disk: SimDisk, planted: Planted) -> Vec<bool> {
 }
 
 #[test]
-fn a_kill_within_a_write_and_another_within_the_next_start_leave_no_doubt() {
+fn a_kill_within_a_write_and_another_within_the_recovery_leave_no_doubt() {
     let (disk, file, write) = written("value");
     for length in 0..=write.len() {
         let mut disk = disk.clone();
@@ -45,6 +56,15 @@ fn a_kill_within_a_write_and_another_within_the_next_start_leave_no_doubt() {
         assert_eq!(verdicts_after_kills(disk, Planted::NONE), [false], "after {length} bytes");
     }
     assert!(verdicts_after_kills(disk, Planted::one(Mutant::DoubtKilledStart)).contains(&true));
+}
+
+#[test]
+fn a_kill_within_the_check_of_the_write_back_leaves_doubt_until_a_good_answer_is_recorded() {
+    let (disk, boot_id) = (written("value").0, options("node1").boot_id);
+    for (answer, verdicts) in [(true, &[true, false][..]), (false, &[true])] {
+        let check = |disk: &mut SimDisk| Identity::check_after_kill(disk, boot_id, |_| answer).unwrap();
+        assert_eq!(verdicts_after_kills_from(disk.clone(), Planted::NONE, check), verdicts, "{answer}");
+    }
 }
 
 #[test]
