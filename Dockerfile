@@ -5,9 +5,9 @@
 # Its programs are the optimised ones of tools/release.sh. tools/package/image.sh makes the same image from a local
 # build.
 
-# Any Debian image with Rust 1.95 or later, rustup, a C compiler, binutils and glibc 2.34 or later. It needs neither
+# Any Debian image with Rust 1.100 or later, rustup, a C compiler, binutils and glibc 2.34 or later. It needs neither
 # rustup nor Debian if it has redis-benchmark and the compiler's llvm-profdata.
-ARG RUST_IMAGE=rust:1.95-bookworm
+ARG RUST_IMAGE=rust:1.100-bookworm
 
 FROM ${RUST_IMAGE} AS build
 # What the profile needs, in a layer that no edit of the sources invalidates.

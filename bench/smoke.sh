@@ -60,7 +60,7 @@ run() {
   local words needs=() program output=$dir/$BASHPID began=$SECONDS seconds_max=180
   read -ra words <<<"$1"
   case ${words[0]} in
-    --bench) words=("$(sed -n "s|.*(\(.*/deps/${words[1]}-[0-9a-f]*\))\$|\1|p" <<<"$built")" "${words[@]:2}") ;;
+    --bench) words=("$(sed -n "s|.*(\(.*/${words[1]}-[0-9a-f]*\))\$|\1|p" <<<"$built")" "${words[@]:2}") ;;
     bench/sweep.sh) needs=(redis-server cc) ;;
     bench/queues.sh) needs=(redis-server sidekiq target/applications/bin/celery) ;;
     bench/backlog.sh) needs=(redis-server curl php target/applications/bin/celery) ;;

@@ -7,7 +7,7 @@ blank lines. Sources are read as text, so a method call on a type that a file ne
 --put needs valgrind and an unoptimised build of bench/node.rs with line tables, made in that checkout:
 
     CARGO_PROFILE_DEV_DEBUG=line-tables-only cargo build --bench node
-    tools/shape.py --put target/debug/deps/node-HASH
+    tools/shape.py --put target/debug/build/gtstore/HASH/out/node-HASH
 
 That bench runs a client, a coordinator and two replicas, and all four are counted. It has no sockets and no disk,
 so src/net, src/server and the log writer are not. Nor are `#[inline(always)]` functions, which leave no calls.

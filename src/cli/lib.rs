@@ -89,7 +89,6 @@ use stdout::{Messages, Stdout};
 
 /// The program's entry point. Invoked as `gtstore-manager` or `gtstore-storage` it runs that server, so `gtstore
 /// dev` and `gtstore serve` need no other executable.
-#[must_use]
 pub fn main(args: &[OsString]) -> ExitCode {
     gtstore_server::process::end_at_signals();
     let (name, rest) = args.split_first().map_or((OsStr::new(""), args), |(name, rest)| (name, rest));

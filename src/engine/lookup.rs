@@ -140,7 +140,7 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         let buckets = keys
             .take(PREFETCHED_KEYS)
             .filter_map(|key| self.buckets.get(self.bucket_of(self.hasher.hash_one(key))));
-        let buckets: SmallVec<[&Bucket; PREFETCHED_KEYS]> = buckets.collect();
+        let buckets: SmallVec<&Bucket, PREFETCHED_KEYS> = buckets.collect();
         std::hint::black_box(buckets.iter().fold(0, |seen, Bucket([mark, ..])| seen ^ mark.number));
     }
 

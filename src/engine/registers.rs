@@ -126,7 +126,7 @@ impl Engine {
             next = staged.map(Location::end);
             Some(Arriving { key, ballot, envelope, staged })
         });
-        let mut group = SmallVec::<[_; PREFETCHED_KEYS]>::new();
+        let mut group = SmallVec::<_, PREFETCHED_KEYS>::new();
         let (mut committed, mut has_changed) = (None, false);
         loop {
             group.extend(registers.by_ref().take(PREFETCHED_KEYS));
@@ -207,7 +207,7 @@ impl Engine {
         sibling: Sibling<Option<&[u8]>>,
         durability: Durability,
     ) -> bool {
-        let object = Object::from_sorted(sibling.dot.into(), Few::from_buf([sibling]));
+        let object = Object::from_sorted(sibling.dot.into(), Few::inline([sibling]));
         self.merge_found((key, found), &object, None, durability).changed
     }
 

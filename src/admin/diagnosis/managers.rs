@@ -35,7 +35,7 @@ pub(super) fn findings(survey: &Survey) -> impl Iterator<Item = Finding> {
     let acting = match &survey.manager {
         Some(Err(_)) if count > 1 && group.acting().is_none() => {
             let text = format!("no manager acts: {} of {count} can vote", group.voters());
-            let cause = Some(format!("{text}, which is no majority")).filter(|_| group.voters() * 2 <= count);
+            let cause = (group.voters() * 2 <= count).then(|| format!("{text}, which is no majority"));
             Some(Finding { cause, ..Finding::new("manager", text, NONE_ACTS) })
         }
         manager => manager.as_ref().and_then(links::manager),

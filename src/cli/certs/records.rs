@@ -90,8 +90,8 @@ pub(crate) fn new_invitation(store: &mut Store, asked: &Invite) -> Result<Invita
         )
     })?;
     let mut chance = [0; 32];
-    for half in chance.chunks_exact_mut(16) {
-        half.copy_from_slice(&random::id()?.to_le_bytes());
+    for half in chance.as_chunks_mut().0 {
+        *half = random::id()?.to_le_bytes();
     }
     let managers = asked.at.clone().unwrap_or_else(|| managers(store));
     let mut invitation = Invitation::new(asked.terms.is_member, authority, managers, chance);

@@ -116,7 +116,7 @@ fn node_numbers(dir: &Path, ending: &str) -> Vec<u16> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let wanted =
         entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir() == ending.is_empty()));
-    let number = |name: String| name.strip_prefix("node-")?.strip_suffix(ending)?.parse().ok();
+    let number = |name: String| name.strip_circumfix("node-", ending)?.parse().ok();
     let mut numbers: Vec<u16> =
         wanted.filter_map(|entry| entry.file_name().into_string().ok()).filter_map(number).collect();
     numbers.sort_unstable();

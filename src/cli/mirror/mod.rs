@@ -132,7 +132,7 @@ fn prepare(
         let settings = fitted(id, keyspace.settings, copy, &there);
         // A promoted copy should lose no more jobs than its source. Otherwise it gets the default for its name.
         let lost_pops = (table.returns_pops(id) && there.level >= Level::TWELVE).then_some(LostPops::Return);
-        let reads = Some(table.reads_of(id)).filter(|_| there.level >= Level::TWELVE);
+        let reads = (there.level >= Level::TWELVE).then(|| table.reads_of(id));
         create(target, Item::new(copy, "?"), settings, (limits_of_copy(&table, id), lost_pops, reads))
             .map_err(at_target)?;
         if settings.n != keyspace.settings.n && !is_quiet {

@@ -10,7 +10,7 @@ use gtstore_access::{CHANNELS, Keys, Need, Role};
 use gtstore_protocol::limits::REDIS_DATABASES_DEFAULT;
 use gtstore_protocol::ring::DATABASE_NAMES;
 use gtstore_protocol::wire::peer::Topic;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 /// The channel on which a sentinel tells of a new master.
 pub const SWITCH_MASTER: &str = "+switch-master";
@@ -41,7 +41,7 @@ impl Call {
     pub fn with_needs<T>(&self, keyspace: &str, decide: impl FnOnce(&[Need<'_>]) -> T) -> T {
         let named = || self.keys().map(|key| Keys::One(keyspace, key));
         let pattern: Bytes;
-        let mut needs: SmallVec<[Need<'_>; 4]> = smallvec![Need::Login];
+        let mut needs: SmallVec<Need<'_>, 4> = SmallVec::inline([Need::Login]);
         match self.spec.right {
             Right::Nothing => needs[0] = Need::Nothing,
             Right::Login => {}

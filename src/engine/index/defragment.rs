@@ -66,7 +66,7 @@ impl Index {
 /// Moves an entry and its memory-only values where lower pages have room, and returns the entry's handle.
 fn relocate(old: Handle, arena: &mut Arena, cache: &mut Cache) -> Handle {
     let handle = arena.relocate(old).unwrap_or(old);
-    let slots: SmallVec<[CacheSlot; 2]> =
+    let slots: SmallVec<CacheSlot, 2> =
         Entry::new(arena.get(handle)).slots().filter_map(|(_, slot)| slot).collect();
     for slot in slots {
         if let Some(moved) = cache.relocate_pinned(slot) {

@@ -223,7 +223,7 @@ impl<'a> Entry<'a> {
         }
         let (sibling, context) = (self.sibling()?, self.context(actors)?);
         let sibling = sibling.resolve(actors, &context)?;
-        Some(Outline::from_sorted(context, Few::from_buf([sibling])))
+        Some(Outline::from_sorted(context, Few::inline([sibling])))
     }
 
     #[inline(never)]

@@ -62,7 +62,7 @@ fn compare(steps: Vec<(u8, Vec<Sibling>, bool)>, durability: Durability, reuses_
         let (records, hashed) = (Records::one(place, None, &key, &object), HashedKey::new(SHARD, &key));
         let body = records.iter().next().unwrap().unwrap().body;
         // Half of the keys are merged together with their encoded record, as when a coordinator has sent it.
-        let encoded = Some(body).filter(|_| key[0] % 2 == 0);
+        let encoded = (key[0] % 2 == 0).then_some(body);
         let merged =
             fast.merge_found((hashed, &fast.find(hashed)), &body.object().unwrap(), encoded, durability);
         let expected = general.merge_general((SHARD, &key), before.as_ref(), &object.borrowed(), durability);

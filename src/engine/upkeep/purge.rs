@@ -35,7 +35,7 @@ pub struct Tapped {
     /// The key's shard or, if it was written as a hint, the pseudo-shard that stores the hint.
     pub shard: Shard,
     /// The key.
-    pub key: SmallVec<[u8; 32]>,
+    pub key: SmallVec<u8, 32>,
     /// The highest stamp of the merged object. `None` if compaction or salvage only rewrote a record without a value.
     pub stamp: Option<Stamp>,
 }
@@ -60,7 +60,7 @@ impl Purge {
     #[inline]
     pub(crate) fn tap(&mut self, shard: Shard, key: &[u8], stamp: impl FnOnce() -> Option<Stamp>) {
         if let Some(tapped) = &mut self.tapped {
-            tapped.push(Tapped { shard, key: SmallVec::from_slice(key), stamp: stamp() });
+            tapped.push(Tapped { shard, key: SmallVec::from(key), stamp: stamp() });
         }
     }
 }

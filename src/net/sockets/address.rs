@@ -60,7 +60,7 @@ pub fn with_default_port(text: &str, port: u16) -> Result<String, String> {
 
 /// The IPv6 address without its brackets, if the text is one and has no port.
 fn ipv6_alone(text: &str) -> Option<&str> {
-    let ip = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    let ip = text.strip_circumfix('[', ']').unwrap_or(text);
     (is_ipv6(ip) && !is_bare_with_port(text)).then_some(ip)
 }
 

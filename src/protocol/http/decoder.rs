@@ -118,7 +118,7 @@ impl Decoder {
 
 /// Rejects bare line feeds: `httparse` accepts them as line endings, but other parsers may not.
 fn has_whole_ends(lines: &[u8]) -> Result<(), Fault> {
-    if lines.windows(2).any(|pair| matches!(pair, [before, b'\n'] if *before != b'\r')) {
+    if lines.array_windows().any(|&[before, byte]| byte == b'\n' && before != b'\r') {
         return Err(Fault::bad("a line ends without a carriage return"));
     }
     Ok(())

@@ -19,10 +19,10 @@ pub type Owners = u16;
 #[derive(Clone, Debug)]
 pub struct Majority {
     /// The shard's owners, without evicted nodes. A node's position here is its bit in a set of `Owners`.
-    nodes: SmallVec<[NodeId; 4]>,
+    nodes: SmallVec<NodeId, 4>,
     /// For each of the N copies (slots), the nodes that store it: one, or two while it moves. The set is empty if the
     /// node with the data is evicted.
-    slots: SmallVec<[Owners; 8]>,
+    slots: SmallVec<Owners, 8>,
     quorum: Quorum,
 }
 

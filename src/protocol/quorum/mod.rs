@@ -117,7 +117,7 @@ struct Entry {
 #[derive(Clone, Debug)]
 pub struct Tally {
     /// Sorted by slot. A node in several slots has the same answer in all.
-    entries: SmallVec<[Entry; 4]>,
+    entries: SmallVec<Entry, 4>,
     /// Totals derived from `entries`.
     counts: Counts,
     quorum: Quorum,
@@ -324,7 +324,7 @@ impl Tally {
     }
 }
 
-fn entries(slots: &[Slot], answer: impl Fn(NodeId) -> Answer) -> SmallVec<[Entry; 4]> {
+fn entries(slots: &[Slot], answer: impl Fn(NodeId) -> Answer) -> SmallVec<Entry, 4> {
     let mut entries = SmallVec::new();
     for (slot, nodes) in (0_u8..).zip(slots) {
         nodes.nodes().for_each(|node| entries.push(Entry { slot, node, answer: answer(node) }));
@@ -495,10 +495,10 @@ mod tests {
     fn slots() -> impl Strategy<Value = Vec<Slot>> {
         let nodes = Just((1..=10).map(NodeId).collect::<Vec<_>>()).prop_shuffle();
         (nodes, prop::collection::vec(any::<bool>(), 1..=5)).prop_map(|(nodes, moving)| {
-            let pairs = nodes.chunks_exact(2);
-            let slot = |(pair, moving): (&[NodeId], bool)| match moving {
-                true => Slot::Moving { old: pair[0], new: pair[1], since: Epoch(0) },
-                false => Slot::Settled(pair[0]),
+            let pairs = nodes.as_chunks().0.iter();
+            let slot = |(&[old, new], moving): (&[NodeId; 2], bool)| match moving {
+                true => Slot::Moving { old, new, since: Epoch(0) },
+                false => Slot::Settled(old),
             };
             pairs.zip(moving).map(slot).collect()
         })

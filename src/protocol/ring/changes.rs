@@ -187,7 +187,7 @@ mod tests {
     fn changes_turn_any_earlier_table_into_the_present_one() {
         let tables = tables();
         let mut ages = Ages::new(&tables[2]);
-        tables[2..].windows(2).for_each(|pair| ages = ages.clone().following(&pair[0], &pair[1]));
+        tables[2..].array_windows().for_each(|[old, new]| ages = ages.clone().following(old, new));
         let last = tables.last().unwrap();
         let bytes = encode_table(last);
         assert_eq!(

@@ -13,7 +13,7 @@ const INLINE: usize = 3;
 /// writes.
 #[derive(PartialEq, Eq, Debug, Default)]
 pub struct VersionVector {
-    entries: SmallVec<[(Actor, u64); INLINE]>,
+    entries: SmallVec<(Actor, u64), INLINE>,
 }
 
 impl Clone for VersionVector {
@@ -22,8 +22,8 @@ impl Clone for VersionVector {
     fn clone(&self) -> Self {
         let entries = match *self.entries {
             // A copy of fixed size is inlined, and needs no call of `memcpy`.
-            [a, b, c] => SmallVec::from_buf([a, b, c]),
-            _ => SmallVec::from_slice(&self.entries),
+            [a, b, c] => SmallVec::inline([a, b, c]),
+            _ => SmallVec::from(self.entries.as_slice()),
         };
         Self { entries }
     }
@@ -32,7 +32,7 @@ impl Clone for VersionVector {
 impl From<Dot> for VersionVector {
     #[inline]
     fn from(dot: Dot) -> Self {
-        Self { entries: SmallVec::from_buf_and_len([(dot.actor, dot.seq); INLINE], 1) }
+        Self { entries: SmallVec::inline_with_length([(dot.actor, dot.seq); INLINE], 1) }
     }
 }
 
@@ -62,7 +62,7 @@ impl VersionVector {
         let a = if count > 0 { next()? } else { Default::default() };
         let b = if count > 1 { next()? } else { a };
         let c = if count > 2 { next()? } else { a };
-        Some(Self { entries: SmallVec::from_buf_and_len([a, b, c], count) })
+        Some(Self { entries: SmallVec::inline_with_length([a, b, c], count) })
     }
 
     /// Records a write: raises the entry of the node that issued `dot` to at least the write's sequence number.

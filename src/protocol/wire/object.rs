@@ -164,7 +164,7 @@ pub(super) fn decode_merged(body: &[u8]) -> Result<ObjectRef<'_>, DecodeError> {
     let context = decode_vector(&mut cursor)?;
     cursor.count("kept dots", 0, 0)?;
     let siblings = match cursor.count("siblings", SIBLINGS_DECODED_MAX, SIBLING_BYTES_MIN)? {
-        1 => Few::from_buf([read_sibling(&mut cursor)?]),
+        1 => Few::inline([read_sibling(&mut cursor)?]),
         count => (0..count).map(|_| read_sibling(&mut cursor)).collect::<Result<_, _>>()?,
     };
     cursor.finish()?;

@@ -131,7 +131,7 @@ pub(super) fn parse(name: &str, pem: &[u8]) -> Result<Vec<Certificate>, String> 
 pub(super) fn read(path: &Path) -> Result<String, String> {
     let bytes = whole_file::read(path, gtstore_protocol::limits::certs::PEM_BYTES_MAX)
         .map_err(|error| unreadable(path, &error))?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(String::from_utf8_lossy_owned(bytes))
 }
 
 /// Writes a private key with owner-only access. It also adds a `.gitignore`, unless one exists, because the directory

@@ -110,7 +110,6 @@ pub(super) fn dropped_lines() -> u64 {
 }
 
 /// Prints the error, if any, and what is still queued. Returns the exit code.
-#[must_use]
 pub fn exit(name: &str, outcome: Result<(), String>) -> ExitCode {
     let error = outcome.err().map(|text| format!("{name}: {text}"));
     match LOGGER.get() {

@@ -48,7 +48,6 @@ pub const NAME: &str = settings::Server::Manager.name();
 const DATA_DIR_DEFAULT: &str = "gtstore-data/manager";
 
 /// Runs a manager until it is told to stop; `args` are those after the program's name.
-#[must_use]
 pub fn main(args: &[String]) -> ExitCode {
     crate::process::end_at_signals();
     match settings::read::<Settings>(args) {

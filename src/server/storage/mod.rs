@@ -69,7 +69,6 @@ const LET_GO_WITHIN: Duration = Duration::from_secs(5);
 pub const NAME: &str = shared::Server::Node.name();
 
 /// Runs a storage node until it is stopped, or inspects a data directory. `args` excludes the program's name.
-#[must_use]
 pub fn main(args: &[String]) -> ExitCode {
     memory::tune_allocator(MemorySettings::default().budget_now());
     crate::process::end_at_signals();

@@ -133,7 +133,7 @@ impl Settings {
         let Some(dir) = &self.tls.dir else { return Ok(()) };
         let Some(invitation) = &self.invitation else {
             certs::mend(dir)?;
-            return tls::locate(dir, tls::CERT_FILE).exists().then_some(()).ok_or_else(|| {
+            return tls::locate(dir, tls::CERT_FILE).exists().ok_or_else(|| {
                 format!(
                     "--tls: {} has no {}. For a node's first start, put what `gtstore certs invite node NAME` prints \
                      into ${}",

@@ -208,8 +208,8 @@ fn a_node_that_is_cut_off_is_served_around_and_healed() {
     }
     // Node at 4 runs, but the others and it do not hear each other.
     drop_from(&cluster.nodes[4], &ids[..4]);
-    for at in 0..4 {
-        drop_from(&cluster.nodes[at], &ids[4..]);
+    for node in &cluster.nodes[..4] {
+        drop_from(node, &ids[4..]);
     }
     wait_verdict(&cluster, ids[4], Health::Down, &[0, 1, 2, 3]);
     assert_eq!(verdict(&cluster.nodes[4], ids[4]), Some(Health::Up));

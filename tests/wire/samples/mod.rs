@@ -110,7 +110,7 @@ fn samples_of<M: Family>(messages: Vec<(&str, M)>, out: &mut Vec<Sample>) {
 
 /// Names a family's variants once, for the match and for the list. Those of nested families follow the braces.
 macro_rules! family {
-    ($family:ident { $($variant:ident),* $(,)? } $(, $outer:ident($nested:ident: $($inner:ident),*))*) => {
+    ($family:ident { $($variant:ident),* $(,)? } $(, $outer:ident($nested:ident: $($inner:ident),* $(,)?))*) => {
         impl Family for $family {
             const NAME: &'static str = stringify!($family);
             const VARIANTS: &'static [&'static str] = &[$(stringify!($variant),)* $($(stringify!($inner),)*)*];
@@ -224,13 +224,36 @@ family!(PeerRequest {
 });
 family!(
     PeerReply {
-        Forwarded, Unconfirmed, Returned, Delayed, Stored, Confirmed, Voted, Frames, Stepped, Scanned, Refused
+        Forwarded,
+        Unconfirmed,
+        Returned,
+        Delayed,
+        Stored,
+        Confirmed,
+        Voted,
+        Frames,
+        Stepped,
+        Scanned,
+        Refused
     },
     Read(ReadReply: Same, Held, Absent),
     Compare(CompareReply: Sums, Differ, Listing, Objects),
     Reap(ReapReply: Agreed, FenceRaised),
-    Cluster(ClusterReply: Introduced, Posted, Alive, Heard, Gossip, Table, Changes, Time, RedisAddr, Woken, Names,
-        ClusterTime, RedisPorts)
+    Cluster(
+        ClusterReply: Introduced,
+        Posted,
+        Alive,
+        Heard,
+        Gossip,
+        Table,
+        Changes,
+        Time,
+        RedisAddr,
+        Woken,
+        Names,
+        ClusterTime,
+        RedisPorts,
+    )
 );
 family!(NodeToManager {
     Join,

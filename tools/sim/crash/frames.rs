@@ -49,7 +49,7 @@ impl Run {
             let key = self.rng.below(STRONG_KEYS);
             let value = format!("{}-{key}-{}-", sector.0, self.seq).repeat(1 + self.rng.index(6));
             let envelope = Envelope { stamp: Stamp(self.seq), expiry: None, bytes: value.as_bytes() };
-            let envelope = Some(envelope).filter(|_| !self.rng.once_in(5));
+            let envelope = (!self.rng.once_in(5)).then_some(envelope);
             frame.add(Entry { sector, ballot: Ballot(self.seq), key: &key_bytes(key), envelope });
             keys.push(key);
         }

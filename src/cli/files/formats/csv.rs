@@ -110,7 +110,7 @@ impl Reader {
 
 fn in_quotes(cell: &[u8]) -> Vec<u8> {
     let doubled = cell.iter().flat_map(|&byte| std::iter::repeat_n(byte, 1 + usize::from(byte == b'"')));
-    [b'"'].into_iter().chain(doubled).chain([b'"']).collect()
+    std::iter::once(b'"').chain(doubled).chain(std::iter::once(b'"')).collect()
 }
 
 pub(super) fn is_exported_header(cells: &[Vec<u8>]) -> bool {

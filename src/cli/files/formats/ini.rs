@@ -42,8 +42,7 @@ pub(super) fn read(text: &str, sink: &mut Sink<'_>) -> io::Result<()> {
             sink.note("indented lines were taken to continue the value above them");
         }
         let value = value.trim().to_owned() + &more;
-        let inside =
-            |quote| value.strip_prefix(quote)?.strip_suffix(quote).filter(|inside| !inside.contains(quote));
+        let inside = |quote| value.strip_circumfix(quote, quote).filter(|inside| !inside.contains(quote));
         let unquoted = inside('"').or_else(|| inside('\''));
         if unquoted.is_none() && (value.contains(" ;") || value.contains(" #")) {
             sink.note("what may be a comment after a value was kept as part of it");

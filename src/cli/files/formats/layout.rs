@@ -124,7 +124,7 @@ fn separator_of(sample: &Sample<'_>, choices: &Choices) -> Option<u8> {
     if let [b's', b'e', b'p', b'=', separator] = sample.lines().next()? {
         return Some(*separator);
     }
-    let candidates = [b'\t', b',', b';', b'|']
+    let candidates = b"\t,;|"
         .map(|separator| (separator, rows_of(sample, Dialect::Quoted { separator, is_spaced: false })));
     if let Some((separator, _)) = candidates.iter().find(|(_, rows)| named_header(rows, choices).is_some()) {
         return Some(*separator);

@@ -116,7 +116,7 @@ impl Peer {
             Some((host, port)) => (host, port.parse().map_err(|_| "the URL's port is not a number")?),
             None => (place, default_port),
         };
-        let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+        let bracketed = host.strip_circumfix('[', ']');
         let host = bracketed.or((!host.contains(':')).then_some(host));
         host.and_then(|host| Self::parse(host, &port.to_string())).ok_or("the URL has no valid host")
     }

@@ -58,7 +58,8 @@ pub(super) fn changes_of(database: u64, words: Words) -> Vec<Change> {
             vec![run("DEL", name(key), &[]), Change::Fetch(Name { database, key: key.clone() })]
         }),
         (b"copy", [_, key, options @ ..]) => {
-            let other = options.windows(2).rfind(|pair| is(&pair[0], "db")).and_then(|pair| number(&pair[1]));
+            let other =
+                options.array_windows().rfind(|[word, _]| is(word, "db")).and_then(|[_, db]| number(db));
             Some(vec![Change::Fetch(Name { database: other.unwrap_or(database), key: key.clone() })])
         }
         (_, _) => None,
@@ -84,7 +85,7 @@ fn written(call: &Call, name: &dyn Fn(&Bytes) -> Name) -> Vec<Change> {
             call.keys().map(|key| run("DEL", name(key), &[])).collect()
         }
         ("mset" | "msetnx" | "setnx" | "getset", pairs) => {
-            pairs.chunks_exact(2).map(|pair| run("SET", name(&pair[0]), &pair[1..])).collect()
+            pairs.as_chunks::<2>().0.iter().map(|pair| run("SET", name(&pair[0]), &pair[1..])).collect()
         }
         ("set", [key, value, options @ ..]) => vec![match expiry_of_set(options) {
             Some(expiry) => run("SET", name(key), &[std::slice::from_ref(value), expiry].concat()),

@@ -178,8 +178,9 @@ fn way_through_server(parent: &str, name: &str, stem: &str) -> String {
 /// The file that a line of a manifest names, and whether a server would load it. Type `h` is an outdated file.
 fn entry_of(line: &[u8]) -> Option<(String, bool)> {
     let words: Vec<Vec<u8>> = inline::split(line, IMPORT_COLUMNS_MAX)?;
-    let field =
-        |name: &str| words.chunks_exact(2).find(|pair| pair[0] == name.as_bytes()).map(|pair| &pair[1][..]);
+    let field = |name: &str| {
+        words.as_chunks().0.iter().find(|[key, _]| key == name.as_bytes()).map(|[_, value]| &value[..])
+    };
     let (name, _, kind) = (field("file")?, field("seq")?, field("type")?);
     matches!(kind, b"b" | b"i" | b"h").then(|| (String::from_utf8_lossy(name).into_owned(), kind != b"h"))
 }

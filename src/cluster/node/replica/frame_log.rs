@@ -224,7 +224,7 @@ fn put(
 ) -> Ticket {
     let (key, dot) = (HashedKey::new(FRAME_SHELF, name), version.dot());
     let sibling = Sibling { dot, stamp, expiry: None, content: Some(value) };
-    let object = Object::from_sorted(dot.into(), Few::from_buf([sibling]));
+    let object = Object::from_sorted(dot.into(), Few::inline([sibling]));
     engine.merge_found((key, &engine.find(key)), &object, None, durability).ticket
 }
 

@@ -67,9 +67,9 @@ fn shelves(engine: &Engine) -> impl Iterator<Item = Shard> {
     engine.places(FIRST_SHELF).filter(|&shelf| kind_of(shelf).is_some())
 }
 
-fn name_of(owed_to: NodeId, key: &[u8]) -> SmallVec<[u8; 64]> {
-    let mut name = SmallVec::from_slice(&owed_to.0.to_le_bytes());
-    name.extend_from_slice(key);
+fn name_of(owed_to: NodeId, key: &[u8]) -> SmallVec<u8, 64> {
+    let mut name = SmallVec::from(&owed_to.0.to_le_bytes());
+    name.extend_from_slice_copy(key);
     name
 }
 

@@ -128,7 +128,7 @@ impl Replica {
     /// The eventual shards of which this node has hinted copies, a copy that it does not own, or an incomplete one.
     fn stray_shards(&self, view: &View) -> BTreeSet<Shard> {
         let stray = self.engine.places(Shard::default()).filter_map(|shelf| match kind_of(shelf) {
-            Some((HintKind::Copy, shard)) => Some(shard).filter(|_| !self.planted.is(Mutant::ReapWithHints)),
+            Some((HintKind::Copy, shard)) => (!self.planted.is(Mutant::ReapWithHints)).then_some(shard),
             // A hint that only names a key holds no old value: its object is read when it is delivered.
             Some((HintKind::Debt, _)) => None,
             None => Some(shelf).filter(|&shard| !view.owns(shard) || self.is_incomplete(shard)),

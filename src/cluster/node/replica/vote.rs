@@ -54,7 +54,7 @@ pub struct Voter {
 /// A set of sectors.
 #[derive(Default)]
 struct Sectors {
-    bits: SmallVec<[u64; 16]>,
+    bits: SmallVec<u64, 16>,
     count: usize,
 }
 

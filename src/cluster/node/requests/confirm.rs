@@ -99,7 +99,7 @@ pub(super) struct Confirm {
     results: Bytes,
     /// The fence under which the answers were read. No key is reaped while an older answer may still be sent.
     fence: Fence,
-    asked: SmallVec<[NodeId; 4]>,
+    asked: SmallVec<NodeId, 4>,
     tally: Tally,
     started: Instant,
     /// When the next hedge asks one more owner. `hedge_delay_us` is the delay that led to that time.

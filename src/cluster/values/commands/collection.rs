@@ -24,7 +24,7 @@ use std::ops::Range;
 const FIRST_READ: usize = 64;
 
 /// Names with their new values, for [`View::update`].
-pub(super) type Changes<'a> = SmallVec<[(&'a [u8], Option<&'a [u8]>); 2]>;
+pub(super) type Changes<'a> = SmallVec<(&'a [u8], Option<&'a [u8]>), 2>;
 
 impl From<Fault> for Reply {
     fn from(fault: Fault) -> Self {
@@ -341,7 +341,7 @@ impl<'a> View<'a> {
         paged: Option<&mut Paged<'a>>,
         ranges: &[Range<usize>],
     ) -> Result<(), Reply> {
-        let ranges: SmallVec<[_; 2]> = ranges.iter().filter(|range| !range.is_empty()).cloned().collect();
+        let ranges: SmallVec<_, 2> = ranges.iter().filter(|range| !range.is_empty()).cloned().collect();
         let count = ranges.iter().map(Range::len).sum();
         match paged {
             Some(paged) if count > 0 => {

@@ -190,7 +190,7 @@ fn build(view: &mut View<'_>, key: &Bytes, kind: Kind, parts: Vec<Part>) -> Resu
     if !matches!(kind, Kind::String | Kind::List) {
         view.work().reserve(pairs.len() * SORTED_ENTRY)?;
         pairs.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-        if pairs.windows(2).any(|two| two[0].0 == two[1].0) {
+        if pairs.array_windows().any(|[pair, next]| pair.0 == next.0) {
             return Err(BAD_FORMAT);
         }
     }

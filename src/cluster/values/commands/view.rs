@@ -80,7 +80,7 @@ pub struct View<'a> {
     work: Work,
     /// The error of the first command that was refused although Redis would have run it.
     over_limit: OnceCell<Reply>,
-    slots: SmallVec<[Slot; 1]>,
+    slots: SmallVec<Slot, 1>,
     /// Each key's index in `slots`. The map is empty while there are few keys.
     index: BTreeMap<Bytes, usize>,
 }

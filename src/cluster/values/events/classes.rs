@@ -19,7 +19,7 @@ impl Classes {
     pub fn parse(letters: &[u8]) -> Result<Self, &'static str> {
         let bits = letters.iter().try_fold(0, |bits, &letter| match letter {
             b'A' => Some(bits | ALL),
-            _ => Some(bits | bit_of(letter)).filter(|_| LETTERS.contains(&letter)),
+            _ => LETTERS.contains(&letter).then(|| bits | bit_of(letter)),
         });
         bits.map(Self).ok_or("Invalid event class character. Use 'Ag$lshzxeKEtmdnoc'.")
     }

@@ -67,12 +67,12 @@ impl Paged<'_> {
     fn move_member(&mut self, member: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) -> Result<(), Fault> {
         let mut scores = [(new, true), (old.filter(|_| old != new), false)];
         scores.sort_unstable();
-        let (mut key, mut patience) = (SmallVec::<[u8; 64]>::new(), Patience::default());
+        let (mut key, mut patience) = (SmallVec::<u8, 64>::new(), Patience::default());
         for (score, stays) in scores {
             let Some(score) = score else { continue };
             key.clear();
-            key.extend_from_slice(score);
-            key.extend_from_slice(member);
+            key.extend_from_slice_copy(score);
+            key.extend_from_slice_copy(member);
             patience.bear(self.put_one((SCORES, Order::Bytes), (&key, stays.then_some(&key)), None))?;
         }
         patience.end()

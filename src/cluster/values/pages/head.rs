@@ -47,7 +47,7 @@ pub(crate) struct Paged<'a> {
     id: u64,
     /// An estimate of the entries' bytes. Removed entries count with the average size, since they may never be read.
     pub(super) bytes: usize,
-    pub(super) roots: SmallVec<[Node; 5]>,
+    pub(super) roots: SmallVec<Node, 5>,
     pub(super) sheaf: Sheaf<'a>,
 }
 
@@ -303,7 +303,7 @@ impl<'a> Paged<'a> {
             self.take_leaves(4)?;
         }
         let (mut start, mut patience) = (0, Patience::default());
-        let mut added = Some((at, &body[..])).filter(|_| !added.is_empty());
+        let mut added = (!added.is_empty()).then_some((at, &body[..]));
         for tree in 0..self.roots.len() {
             let span = start..start + self.roots[tree].count;
             let removed = if span.is_empty() { &[] } else { overlapping(removed, span.clone()) };

@@ -76,7 +76,7 @@ pub(super) struct Spot<'a> {
 pub(super) struct Sheaf<'a> {
     pub(super) page_cache: &'a PageCache<'a>,
     id: u64,
-    owner: SmallVec<[u8; 48]>,
+    owner: SmallVec<u8, 48>,
     /// The number for the next new page.
     pub(super) next: u64,
 }
@@ -116,7 +116,7 @@ impl Node {
 
 impl<'a> Sheaf<'a> {
     pub(super) fn new(page_cache: &'a PageCache<'a>, name: PageName<'_>, next: u64) -> Self {
-        Self { page_cache, id: name.id, owner: SmallVec::from_slice(name.owner), next }
+        Self { page_cache, id: name.id, owner: SmallVec::from(name.owner), next }
     }
 
     pub(super) fn name(&self) -> PageName<'_> {

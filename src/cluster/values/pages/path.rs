@@ -15,7 +15,7 @@ use std::ops::Range;
 #[derive(Debug, Default)]
 pub(super) struct Path {
     /// One stop for each height, beginning with the node itself. An empty tree has no stops below its root.
-    stops: SmallVec<[Stop; 4]>,
+    stops: SmallVec<Stop, 4>,
     /// The bytes that were charged for visiting the pages.
     pub(super) visited_bytes: usize,
     /// The number of the node's entries that sort below the key.
@@ -42,7 +42,7 @@ pub(super) enum InPlace {
 }
 
 /// The edits of one change, from its leaf upwards: each stop, with the range of its new item in a buffer.
-type Edits<'a> = SmallVec<[(&'a Stop, Range<usize>); 4]>;
+type Edits<'a> = SmallVec<(&'a Stop, Range<usize>), 4>;
 
 impl Path {
     /// A path without stops, to an entry that was found in another way. Any change along it is declined.

@@ -50,8 +50,8 @@ impl Register {
 
     /// Gives the value a lease of this many milliseconds from now.
     pub(super) fn start_lease(&mut self, left_ms: u32, rules: &Rules) {
-        self.lease = Some(Lease { counted: rules.clock, left_ms })
-            .filter(|_| !rules.planted.is(Mutant::LeaseByWallClock));
+        self.lease =
+            (!rules.planted.is(Mutant::LeaseByWallClock)).then_some(Lease { counted: rules.clock, left_ms });
         self.expiry = Some(WallMs(rules.time.latest.0.saturating_add(left_ms.into())));
     }
 }

@@ -54,7 +54,7 @@ pub struct Spent {
     /// Whether the commands have run at another node.
     pub is_remote: bool,
     /// The laps, in the order of the commands.
-    pub laps: SmallVec<[Lap; 1]>,
+    pub laps: SmallVec<Lap, 1>,
     pub scripted: Option<Box<Scripted>>,
 }
 

@@ -151,7 +151,7 @@ fn land_commands(
         return park(cx, PendingJob { then: Then::Rest, ..pending }, commands, Some(interleaved));
     }
     timing::of_commands(cx, &commands, count, &spent);
-    let (mut refused, mut popped) = (Vec::new(), SmallVec::<[Reply; 1]>::new());
+    let (mut refused, mut popped) = (Vec::new(), SmallVec::<Reply, 1>::new());
     let named = replies.map_while(|reply| {
         popped.extend(commands.first_has_loan().then(|| reply.clone()));
         if let Some(refusal) = Refused::of("", &reply) {

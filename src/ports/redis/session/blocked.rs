@@ -49,7 +49,7 @@ pub(super) struct Blocked {
     /// What the command has told those leaders that it waits for.
     awaited: Awaited,
     /// The ids of its [`queues`], one for each key at which it has queued.
-    pub(super) queues: SmallVec<[u64; 2]>,
+    pub(super) queues: SmallVec<u64, 2>,
     /// When the command was told to poll, until it sleeps again.
     polled_at: Option<Instant>,
     /// The step that is in flight. Otherwise the next step, unless a wake comes first.

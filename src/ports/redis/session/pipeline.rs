@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 #[derive(Debug)]
 pub(super) enum Reach {
     /// Keys in these hash slots.
-    Slots(SmallVec<[u16; 4]>, usize),
+    Slots(SmallVec<u16, 4>, usize),
     /// Any key.
     All(usize),
 }

@@ -31,7 +31,7 @@ pub(super) struct Waiters {
     conns: BTreeMap<u64, ConnId>,
     queues: BTreeMap<u64, Queue>,
     /// The ids of the queues at each key, in any keyspace.
-    at_key: BTreeMap<Key, SmallVec<[u64; 1]>>,
+    at_key: BTreeMap<Key, SmallVec<u64, 1>>,
     /// The next poll of each queue.
     polls: BTreeSet<(Instant, u64)>,
     /// The queues whose members must all poll now.

@@ -53,7 +53,8 @@ pub(super) fn note_map(cx: &mut Context<'_>) {
 pub(super) fn note_name(cx: &mut Context<'_>) {
     cx.session.follower.take_if(|follower| follower.is_named);
     if cx.shared.options.is_cluster && cx.session.choices.name.ends_with(NAME_SUFFIX) {
-        cx.session.follower = Follower::new(vec![0..=HASH_SLOTS - 1], true, cx.now.mono);
+        let all_slots = 0..=HASH_SLOTS - 1;
+        cx.session.follower = Follower::new(vec![all_slots], true, cx.now.mono);
     }
 }
 

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 /// A list that nearly always has one element, which then needs no allocation.
-pub type Few<T> = SmallVec<[T; 1]>;
+pub type Few<T> = SmallVec<T, 1>;
 
 /// An object's context entries and siblings, borrowed.
 pub type Parts<'a, C> = (&'a [(Actor, u64)], &'a [Sibling<C>]);
@@ -305,7 +305,7 @@ impl<C: Clone> Object<C> {
         let mut convert = |sibling| Sibling::with(sibling, content(sibling));
         let siblings = match self.siblings() {
             // `collect` is slow for a single element.
-            [only] => Few::from_buf([convert(only)]),
+            [only] => Few::inline([convert(only)]),
             all => all.iter().map(convert).collect(),
         };
         Object { siblings, context: self.context.clone() }

@@ -120,7 +120,7 @@ fn element(kind: Kind, text: &[u8]) -> Option<Element> {
     if kind == Kind::Stream {
         let words =
             scan::elements(text).take(IMPORT_ELEMENTS_MAX + 1).map(bytes).collect::<Option<Vec<_>>>()?;
-        let element = Some(Element::of_words(&words)).filter(|_| words.len() <= IMPORT_ELEMENTS_MAX);
+        let element = (words.len() <= IMPORT_ELEMENTS_MAX).then(|| Element::of_words(&words));
         return element.filter(|element| stream::restore(b"", element, Level::NEWEST).is_some());
     }
     if !kind.has_pairs() {

@@ -119,7 +119,7 @@ fn collection() -> impl Strategy<Value = Vec<Record>> {
                     Kind::List | Kind::Set => None,
                     Kind::SortedSet => score(number).or(score(f64::INFINITY)),
                 };
-                let expiry = Some(WallMs(number.to_bits())).filter(|_| kind == Kind::Hash && number > 0.0);
+                let expiry = (kind == Kind::Hash && number > 0.0).then_some(WallMs(number.to_bits()));
                 records.extend(slicer.add(Element { name, value, expiry }));
             }
             records.push(slicer.finish(false));

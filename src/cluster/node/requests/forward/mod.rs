@@ -94,10 +94,10 @@ pub(super) struct Forward {
     /// The highest number of unreadable copies of the key that any owner has reported in a refusal.
     unreadable: u8,
     /// Owners tried since the last pause.
-    tried: SmallVec<[NodeId; 4]>,
+    tried: SmallVec<NodeId, 4>,
     /// The owners that were asked, and have neither answered nor lost their link. An owner that was asked twice is here
     /// twice.
-    silent: SmallVec<[NodeId; 4]>,
+    silent: SmallVec<NodeId, 4>,
 }
 
 #[derive(Debug)]
@@ -305,7 +305,7 @@ impl Forward {
         if leader.is_some() {
             return leader;
         }
-        let holders: SmallVec<[NodeId; REPLICAS_MAX]> = match self.checked.needs_leader() {
+        let holders: SmallVec<NodeId, REPLICAS_MAX> = match self.checked.needs_leader() {
             true => env.base.view.leaders(self.checked.place.shard()).collect(),
             false => self.checked.holders(env).collect(),
         };

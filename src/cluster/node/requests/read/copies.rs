@@ -10,9 +10,9 @@ use std::borrow::Cow;
 #[derive(Debug, Default)]
 pub(super) struct Copies {
     /// Distinct objects. There is nearly always just one.
-    held: SmallVec<[Held; 1]>,
+    held: SmallVec<Held, 1>,
     /// Owners that hold nothing.
-    absent: SmallVec<[NodeId; 4]>,
+    absent: SmallVec<NodeId, 4>,
     /// Owners that cannot read their copy. They do not count toward the quorum, but are repaired.
     pub(super) unreadable: Vec<NodeId>,
     /// Hints that fallbacks keep.
@@ -26,7 +26,7 @@ pub(super) struct CopyId(usize);
 #[derive(Debug)]
 struct Held {
     object: Object,
-    by: SmallVec<[NodeId; 4]>,
+    by: SmallVec<NodeId, 4>,
 }
 
 impl Copies {

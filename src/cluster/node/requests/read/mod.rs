@@ -59,7 +59,7 @@ pub(super) struct Read {
     /// slow.
     share: Option<Share>,
     /// Owners that were asked, once for each time.
-    asked: SmallVec<[NodeId; 4]>,
+    asked: SmallVec<NodeId, 4>,
     fallbacks: Vec<Fallback>,
     /// Slots that replied, counted toward R.
     replies: Tally,

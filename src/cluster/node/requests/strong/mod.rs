@@ -433,7 +433,7 @@ impl Strong {
                     group.iter().filter_map(|&id| Some((self.jobs.get(id)?.hashed_key(), Prefetch::Value)));
                 env.replica
                     .engine
-                    .prefetch(keys.collect::<smallvec::SmallVec<[_; PREFETCHED_KEYS]>>().into_iter());
+                    .prefetch(keys.collect::<smallvec::SmallVec<_, PREFETCHED_KEYS>>().into_iter());
                 group.iter().for_each(|&id| self.run(id, rules, env));
             }
         }

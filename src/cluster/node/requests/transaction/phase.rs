@@ -272,7 +272,7 @@ impl PendingStep {
             return leader;
         }
         let others = env.base.view.leaders(shard).filter(|&node| Some(node) != leader && env.reaches(node));
-        let owners: SmallVec<[NodeId; 8]> = leader.into_iter().chain(others).collect();
+        let owners: SmallVec<NodeId, 8> = leader.into_iter().chain(others).collect();
         owners.get(usize::from(self.failures) % owners.len().max(1)).copied()
     }
 }

@@ -368,7 +368,7 @@ impl Runner {
     /// durability, by which the keyspace for the decision is chosen.
     fn may_have_record_elsewhere(&self, env: &Env) -> bool {
         let (keys, stamp) = (&self.plan.keys, self.run.stamp);
-        let has_choice = || keys.windows(2).any(|pair| pair[0].keyspace != pair[1].keyspace);
+        let has_choice = || keys.array_windows().any(|[key, next]| key.keyspace != next.keyspace);
         let has_changed = |key: &Address| {
             env.is_renamed_since(key.keyspace, stamp)
                 || (env.has_other_durability_since(key.keyspace, stamp) && has_choice())

@@ -220,9 +220,7 @@ impl Write {
     /// The key's present object, if all its values are in memory.
     fn read_held(&self, env: &mut Env) -> Option<Object> {
         match env.replica.engine.read(self.checked.place.shard(), self.key(), |_| true, &Loaded::new()) {
-            Fetched::Whole(object) => {
-                Some(object).filter(|_| !env.replica.withholds(self.checked.place.shard()))
-            }
+            Fetched::Whole(object) => (!env.replica.withholds(self.checked.place.shard())).then_some(object),
             Fetched::Absent | Fetched::OnDisk(_) | Fetched::Unreadable => None,
         }
     }

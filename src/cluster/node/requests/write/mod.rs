@@ -188,7 +188,7 @@ impl Write {
 
     /// Sends the records to every owner that lacks them, or to a fallback for one that is absent.
     fn send_to_owners(&mut self, env: &mut Env) -> Option<Verdict> {
-        let owners: SmallVec<[NodeId; 4]> = self.tally.missing().filter(|&node| node != env.me()).collect();
+        let owners: SmallVec<NodeId, 4> = self.tally.missing().filter(|&node| node != env.me()).collect();
         let mut verdict = None;
         for owner in owners {
             if env.reaches(owner) {

@@ -179,7 +179,7 @@ impl Sketch {
         match &self.sparse {
             Some(ranks) => highest.iter_mut().zip(ranks).for_each(raise),
             None => {
-                for (highest, group) in highest.chunks_exact_mut(4).zip(self.groups()) {
+                for (highest, group) in highest.as_chunks_mut::<4>().0.iter_mut().zip(self.groups()) {
                     highest.iter_mut().zip(&unpack(group)).for_each(raise);
                 }
             }

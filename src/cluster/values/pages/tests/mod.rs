@@ -77,7 +77,7 @@ impl Shard {
             self.attempts += 1;
             let page_cache = PageCache::new(self);
             let mut view = View::new(1 + self.later_ms, self.attempts as u64, VALUE_BYTES_MAX)
-                .with_page_cache(Some(&page_cache).filter(|_| self.page_bytes > 0));
+                .with_page_cache((self.page_bytes > 0).then_some(&page_cache));
             call.keys().for_each(|key| view.load(key.clone(), self.keys.get(key).cloned()));
             let (reply, heads) = (call.run(&mut view), view.take_changes().collect::<Vec<_>>());
             drop(view);

@@ -82,9 +82,8 @@ pub(super) fn calls(counters: &Numbers) -> (u64, u64) {
         let spec = table::find(family.as_bytes()).map(|spec| spec.subcommand(sub.as_bytes()).unwrap_or(spec));
         spec.is_some_and(|spec| spec.flags.has(Flags::WRITE))
     };
-    let named = counters
-        .iter()
-        .filter_map(|(name, &calls)| Some((name.strip_prefix("cmd.")?.strip_suffix(".calls")?, calls)));
+    let named =
+        counters.iter().filter_map(|(name, &calls)| Some((name.strip_circumfix("cmd.", ".calls")?, calls)));
     named.fold((0, 0), |(all, writing): (u64, u64), (name, calls)| {
         (all.saturating_add(calls), writing.saturating_add(if writes(name) { calls } else { 0 }))
     })

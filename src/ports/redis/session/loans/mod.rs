@@ -69,7 +69,7 @@ pub(super) struct Loans {
 struct Asked {
     id: LoanId,
     database: Database,
-    keys: SmallVec<[Bytes; 2]>,
+    keys: SmallVec<Bytes, 2>,
     /// The pop's position among the commands of its MULTI, or 0.
     position: usize,
     since: Instant,

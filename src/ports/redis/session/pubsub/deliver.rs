@@ -89,7 +89,7 @@ impl Delivery {
             self.push((kind, None), sent, conns, readers);
         }
         let has_patterns = !is_sharded && registry.count(Topic::Pattern) > 0;
-        let mut bits: SmallVec<[Bit; 32]> =
+        let mut bits: SmallVec<Bit, 32> =
             Bit::of_patterns_for(channel).take_while(|_| has_patterns).collect();
         bits.sort_unstable();
         bits.dedup();
@@ -153,7 +153,7 @@ impl Delivery {
         readers: &mut Readers<'_>,
     ) {
         let words = pattern.into_iter().chain([&message.channel, &message.payload]).cloned().map(Reply::Bulk);
-        let words: SmallVec<[Reply; 4]> = std::iter::once(Reply::bulk(kind)).chain(words).collect();
+        let words: SmallVec<Reply, 4> = std::iter::once(Reply::bulk(kind)).chain(words).collect();
         let bytes = message.channel.len() + message.payload.len();
         self.steps += conns.len() * (REDIS_DELIVERY_STEPS_PER_VISIT + bytes.min(SHARED_BYTES_MIN) / 4);
         for conn in conns {

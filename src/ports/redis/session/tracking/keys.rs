@@ -38,7 +38,7 @@ pub(super) struct Name {
 pub(super) struct Entry {
     pub(super) name: Name,
     /// The clients that have read the key, in ascending order. Some may have left.
-    pub(super) readers: SmallVec<[ClientId; 2]>,
+    pub(super) readers: SmallVec<ClientId, 2>,
     /// When the key is invalidated even without a change: at its expiry, or soon while that is unknown.
     until: Option<Instant>,
 }

@@ -156,7 +156,7 @@ impl World {
 
     /// Removes and returns the one request that the client has sent since the test last looked.
     fn sent(&mut self) -> (String, RequestId, DataRequest) {
-        let mut data: Vec<_> = self.sends.drain(..).collect();
+        let mut data = std::mem::take(&mut self.sends);
         assert_eq!(data.len(), 1, "{data:?}");
         match data.remove(0) {
             (addr, request, ClientRequest::Data { request: message, .. }) => (addr, request, message),

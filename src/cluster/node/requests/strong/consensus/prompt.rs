@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 /// The owners whose votes have decided the last round, if that round was quick.
 #[derive(Debug, Default)]
 pub struct PromptOwners {
-    nodes: SmallVec<[NodeId; 4]>,
+    nodes: SmallVec<NodeId, 4>,
     until: Instant,
 }
 

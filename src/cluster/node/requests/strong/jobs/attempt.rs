@@ -27,7 +27,7 @@ use gtstore_values::register::{Register, Rules};
 use gtstore_values::runs::{KeyAccess, Outside};
 use gtstore_values::scripts::Interpreter;
 use gtstore_values::single_key::Held;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
@@ -184,7 +184,7 @@ impl<'a> Attempt<'a> {
         if table.copies_of(keyspace).now == 0 {
             return Err(Later::Never);
         }
-        let (may_refuse, mut placed) = (env.refuses_any(keyspace), SmallVec::<[_; PREFETCHED_KEYS]>::new());
+        let (may_refuse, mut placed) = (env.refuses_any(keyspace), SmallVec::<_, PREFETCHED_KEYS>::new());
         while keys.len() > 0 {
             let routes = env.base.view.routes_of(keyspace);
             let group = routes.of(self.scope.home.1).group;
@@ -376,7 +376,7 @@ impl<'a> Attempt<'a> {
         let cells = &self.leader.cells;
         match cells.find(own.asked.within(own.shard)).map(|id| &cells[id].state) {
             Some(State::Open(open)) => Needs::Flight(open.flight),
-            Some(_) | None => Needs::Confirmation(smallvec![self.scope.home.1]),
+            Some(_) | None => Needs::Confirmation(SmallVec::inline([self.scope.home.1])),
         }
     }
 

@@ -27,7 +27,7 @@ use std::ops::{Index, IndexMut};
 #[derive(Debug, Default)]
 pub struct Cells {
     all: Slab<Cell>,
-    by_hash: Unordered<u64, SmallVec<[CellId; 1]>>,
+    by_hash: Unordered<u64, SmallVec<CellId, 1>>,
     /// Jobs whose wait for a key is over. `Strong` moves them to the ready jobs.
     pub woken: Vec<JobId>,
     /// Entries that are removed once this turn's jobs have run, unless they are in use by then.

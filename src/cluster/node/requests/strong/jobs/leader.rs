@@ -57,7 +57,7 @@ pub enum Needs {
     Confirmation(Sectors),
 }
 
-pub type Sectors = SmallVec<[SectorId; 8]>;
+pub type Sectors = SmallVec<SectorId, 8>;
 pub type RunResult = Result<Needs, Later>;
 
 impl Leader {

@@ -24,7 +24,7 @@ use gtstore_protocol::wire::peer::Step;
 use gtstore_values::register::{Holder, Register, Rules};
 use gtstore_values::runs::KeyAccess;
 use gtstore_values::single_key::Paging;
-use smallvec::smallvec;
+use smallvec::SmallVec;
 
 /// Where the register on which a job runs has come from.
 #[derive(Clone, Copy, Debug)]
@@ -75,7 +75,7 @@ impl Leader {
         let (cell, flight) = match basis {
             Basis::Draft { cell, flight } => (cell, flight),
             Basis::Engine | Basis::BesideHeldFrame(_) if has_run && !is_changed => {
-                return Ok(Needs::Confirmation(smallvec![job.shard.1]));
+                return Ok(Needs::Confirmation(SmallVec::inline([job.shard.1])));
             }
             Basis::BesideHeldFrame(cell) => return Err(Later::Cell(cell)),
             Basis::Engine => {

@@ -15,7 +15,7 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, KeyspaceId, SectorId, Shard};
 use gtstore_values::register::{Rules, is_reserved};
 use gtstore_values::runs::{Counted, LeaderPage, PageWanted};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use std::collections::BTreeMap;
 
 /// What has become of one sector.
@@ -105,7 +105,10 @@ impl Leader {
         let (mut lister, mut listed) = (LeaderLister::new(home.0, wanted, env), Sectors::new());
         // A listing of a keyspace that may have lost keys is refused as a whole, which is left to the owners.
         let Some(table) = env.table().filter(|_| !env.refuses_any(home.0)).cloned() else {
-            return (LeaderPage { next: Some(wanted.from), ..LeaderPage::default() }, smallvec![home.1]);
+            return (
+                LeaderPage { next: Some(wanted.from), ..LeaderPage::default() },
+                SmallVec::inline([home.1]),
+            );
         };
         let mut sectors = table.sector_ids().skip(wanted.from.sector.0.into()).peekable();
         while !lister.has_ended()
@@ -113,7 +116,7 @@ impl Leader {
         {
             let knows = self.leads.knows_all_keys(home, env);
             let known = std::iter::from_fn(|| sectors.next_if(|&sector| knows(sector)));
-            let known: SmallVec<[_; LISTED_SECTORS_AT_ONCE]> = known.take(LISTED_SECTORS_AT_ONCE).collect();
+            let known: SmallVec<_, LISTED_SECTORS_AT_ONCE> = known.take(LISTED_SECTORS_AT_ONCE).collect();
             drop(knows);
             if known.is_empty() {
                 lister.end_at(first);

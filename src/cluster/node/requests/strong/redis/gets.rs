@@ -35,7 +35,7 @@ impl Leader {
         let (routes, time) = (env.base.view.routes_of(keyspace), rules.has_time().then_some(rules.time));
         let (group, mut replies) = (routes.of(home.1).group, GetReplies::new(batch, rules.setting(false)));
         let (mut sectors, mut some) =
-            (Sectors::with_capacity(keys.len() + 1), SmallVec::<[_; PREFETCHED_KEYS]>::new());
+            (Sectors::with_capacity(keys.len() + 1), SmallVec::<_, PREFETCHED_KEYS>::new());
         let mut hits = 0;
         while keys.len() > 0 {
             some.clear();
