@@ -66,9 +66,9 @@ impl Link {
         let mut entries: Vec<_> = fresh.filter_map(|(track, place)| store.get(track, place)).collect();
         for (track, cursor) in self.sweeps.iter_mut().filter(|_| may_sweep) {
             let Some((below, held)) = cursor.take().zip(store.tracks.get(track)) else { continue };
-            let mut rest = held.range(..=below).rev();
-            entries.extend(rest.by_ref().take(LETTER_ENTRIES_MAX - entries.len()).map(|it| it.1));
-            *cursor = rest.next().map(|it| *it.0);
+            let mut rest = held.range((0, 0)..=below).rev();
+            entries.extend(rest.by_ref().take(LETTER_ENTRIES_MAX - entries.len()));
+            *cursor = rest.next().map(Entry::place);
         }
         entries.retain(|entry| entry.weight > 0);
         if entries.is_empty() && now < self.greet_at && self.asked == store.wanted {

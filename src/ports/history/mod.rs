@@ -23,7 +23,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `entry` | rows and events, and their bytes in messages and files |
-//! | `store` | the entries in memory, their merge and their bounds |
+//! | `store`, `timeline` | the entries in memory, their merge and their bounds; those of one track |
 //! | `figures` | the columns of a row: measuring them, and adding them up |
 //! | `changes`, `witness` | the events between two statuses or tables; who records them, and with which user |
 //! | `returns` | the events for popped elements that were returned, and their pace |
@@ -40,6 +40,7 @@ mod returns;
 mod store;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod witness;
 
 pub use failovers::Masters;

@@ -1,6 +1,7 @@
 //! The history in memory. Merging entries in any order gives the same result. Entries are dropped by age or by number.
 
 use super::entry::{Body, Entry, Event, Place, Row, Source, Step, Track};
+use super::timeline::Timeline;
 use crate::history::limits::{
     AGING_MS_MAX, CLOCK_SLACK_MS, ENTRIES_MAX, EVENTS_KEPT, NODES_KEPT, NODES_SHARED_MAX, NODES_WANTED_MAX,
     SAME_EVENT_MS,
@@ -24,7 +25,7 @@ impl SharedStore {
 
 #[derive(Debug, Default)]
 pub struct Store {
-    pub(super) tracks: BTreeMap<Track, BTreeMap<Place, Entry>>,
+    pub(super) tracks: BTreeMap<Track, Timeline>,
     entries: usize,
     /// True once the history's files have been read.
     pub is_loaded: bool,
@@ -57,13 +58,13 @@ impl Store {
             return false;
         }
         let entries = self.tracks.entry(track).or_default();
-        if entries.get(&place).is_some_and(|held| held.weight >= entry.weight) {
+        if entries.get(place).is_some_and(|held| held.weight >= entry.weight) {
             return false;
         }
-        self.entries += usize::from(entries.insert(place, entry.clone()).is_none());
+        self.entries += usize::from(entries.insert(entry.clone()));
         self.revision += u64::from(track == Track::Events);
         let is_over = track == Track::Events && entries.len() > EVENTS_KEPT;
-        !is_over || entries.pop_first().is_some_and(|oldest| oldest.0 != place)
+        !is_over || entries.pop_oldest().is_some_and(|oldest| oldest.place() != place)
     }
 
     /// Updates the keyspaces and the member count from the table, and drops the rows that are too old or far in the
@@ -80,16 +81,10 @@ impl Store {
         self.steady_time = Some(steady);
         self.tracks.retain(|&track, entries| {
             let spans = [time, steady].map(|time| kept(track, self.members, time));
-            let is_stale = |place: &Place| !spans.iter().any(|span| span.contains(&place.0));
-            while let Some(first) = entries.first_entry().filter(|it| is_stale(it.key())) {
-                first.remove();
-            }
-            while let Some(last) = entries.last_entry().filter(|it| is_stale(it.key())) {
-                last.remove();
-            }
-            !entries.is_empty()
+            entries.trim(|at_ms| !spans.iter().any(|span| span.contains(&at_ms)));
+            entries.len() > 0
         });
-        self.entries = self.tracks.values().map(BTreeMap::len).sum();
+        self.entries = self.tracks.values().map(Timeline::len).sum();
     }
 
     /// Adopts the acting manager's time. A small difference is ignored, since it is just the message's delay.
@@ -175,16 +170,12 @@ impl Store {
     }
 
     pub(super) fn get(&self, track: Track, place: Place) -> Option<&Entry> {
-        self.tracks.get(&track)?.get(&place)
+        self.tracks.get(&track)?.get(place)
     }
 
     fn within(&self, track: Track, span: RangeInclusive<u64>) -> impl DoubleEndedIterator<Item = &Entry> {
-        let entries = self.tracks.get(&track).filter(|_| !span.is_empty());
-        entries
-            .map(|it| it.range((*span.start(), 0)..=(*span.end(), u32::MAX)))
-            .into_iter()
-            .flatten()
-            .map(|it| it.1)
+        let places = (*span.start(), 0)..=(*span.end(), u32::MAX);
+        self.tracks.get(&track).map(|it| it.range(places)).into_iter().flatten()
     }
 }
 
