@@ -23,7 +23,8 @@
 //! | file | owns |
 //! |---|---|
 //! | `entry` | rows and events, and their bytes in messages and files |
-//! | `store`, `timeline` | the entries in memory, their merge and their bounds; those of one track |
+//! | `store` | the entries in memory, their merge and their bounds |
+//! | `timeline` | the sorted entries of one series, or the sorted events |
 //! | `figures` | the columns of a row: measuring them, and adding them up |
 //! | `changes`, `witness` | the events between two statuses or tables; who records them, and with which user |
 //! | `returns` | the events for popped elements that were returned, and their pace |

@@ -1,7 +1,7 @@
-//! The entries of one track, in the order of their places.
+//! The history's entries of one series, or its events, in the order of their times.
 //!
 //! Nearly all entries are added at one end, and dropped at the other. A tree that is filled in this way leaves half of
-//! each node empty, so they are kept in a sorted queue instead.
+//! each node empty, so the entries are kept in a sorted queue instead.
 
 use super::entry::{Entry, Place};
 use std::cmp::Ordering;
@@ -64,7 +64,7 @@ impl Timeline {
     }
 }
 
-/// The time comes first, because an event's place has a checksum that must be computed.
+/// Orders an entry and a place. It compares their times first, which mostly saves computing an event's checksum.
 fn compare(entry: &Entry, place: Place) -> Ordering {
     entry.at_ms.cmp(&place.0).then_with(|| entry.place().cmp(&place))
 }
