@@ -14,17 +14,34 @@ const MARKS: usize = 8;
 const SHARE: usize = MARKS / 2;
 
 /// A map that keeps its entries until they are removed.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 #[allow(clippy::disallowed_types, reason = "it cannot be iterated")]
 pub struct Unordered<K, V>(std::collections::HashMap<K, V, RandomState>);
 
-impl<K: Hash + Eq, V: Default> Unordered<K, V> {
-    pub fn or_default(&mut self, key: K) -> &mut V {
+impl<K, V> Default for Unordered<K, V> {
+    fn default() -> Self {
+        Self(Default::default())
+    }
+}
+
+impl<K: Hash + Eq, V> Unordered<K, V> {
+    pub fn or_default(&mut self, key: K) -> &mut V
+    where
+        V: Default,
+    {
         self.0.entry(key).or_default()
     }
 
     pub fn get(&self, key: &K) -> Option<&V> {
         self.0.get(key)
+    }
+
+    pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        self.0.get_mut(key)
+    }
+
+    pub fn insert(&mut self, key: K, value: V) {
+        self.0.insert(key, value);
     }
 
     pub fn remove(&mut self, key: &K) -> Option<V> {

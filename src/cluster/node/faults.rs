@@ -4,8 +4,7 @@
 //! the operator allows it. The set of peers lasts until a client changes it or the process ends.
 
 use super::io::{Input, Output};
-use gtstore_engine::lookup::Lookup;
-use gtstore_protocol::limits::CONNECTIONS_MAX;
+use gtstore_engine::lookup::Unordered;
 use gtstore_protocol::types::{ConnId, NodeId};
 use gtstore_protocol::wire::client::ClientReply;
 use std::collections::BTreeSet;
@@ -16,12 +15,12 @@ pub(super) struct Faults {
     is_allowed: bool,
     dropped: BTreeSet<NodeId>,
     /// The peer on each accepted link. Needed because a reply names only its connection.
-    requesters: Lookup<ConnId, NodeId>,
+    requesters: Unordered<ConnId, NodeId>,
 }
 
 impl Faults {
     pub(super) fn new(is_allowed: bool) -> Self {
-        Self { is_allowed, dropped: BTreeSet::new(), requesters: Lookup::new(CONNECTIONS_MAX) }
+        Self { is_allowed, dropped: BTreeSet::new(), requesters: Unordered::default() }
     }
 
     /// Whether an input may reach the node.
@@ -54,6 +53,11 @@ impl Faults {
             | Input::Tick
             | Input::Stop => true,
         }
+    }
+
+    /// Forgets a connection that has closed.
+    pub(super) fn closed(&mut self, conn: ConnId) {
+        self.requesters.remove(&conn);
     }
 
     /// Removes messages to dropped peers from `out[first..]`.

@@ -19,7 +19,8 @@ use std::ops::Range;
 #[derive(Clone, PartialEq, Debug)]
 pub enum Input {
     /// A client or peer has opened a connection for its requests. Its Hello was sent at `sent_us`, in
-    /// microseconds by the dialer's monotonic clock.
+    /// microseconds by the dialer's monotonic clock. The node keeps that time until
+    /// [`Node::forget_connection`](crate::Node::forget_connection).
     Opened { conn: ConnId, sent_us: u64 },
     /// Clients' reads and writes, still encoded, singly or in packs. The node reads them in place.
     Requests(Vec<(ConnId, Frame)>),

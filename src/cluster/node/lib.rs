@@ -96,7 +96,9 @@ use gtstore_protocol::machine::{Machine, earliest};
 use gtstore_protocol::memory::{Allowance, Budget, Pressure};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Durability, Table};
-use gtstore_protocol::types::{Epoch, Fence, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs};
+use gtstore_protocol::types::{
+    ConnId, Epoch, Fence, Health, Instant, Key, KeyspaceId, NodeId, Now, Shard, WallMs,
+};
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_protocol::wire::hello;
 use gtstore_values::events::Classes;
@@ -378,6 +380,12 @@ impl Node {
     /// of every trace of some keys from the disk) cannot succeed while there are any, since they may hold those keys.
     pub fn set_foreign_directories(&mut self, names: Vec<String>) {
         self.upkeep.erasures.foreign = names;
+    }
+
+    /// Frees what the node keeps of an accepted connection that has closed. No request of it may follow.
+    pub fn forget_connection(&mut self, conn: ConnId) {
+        self.env.traffic.freshness.closed(conn);
+        self.faults.closed(conn);
     }
 
     /// How many client requests the next turn of the loop may read. None while many bytes are in flight to other

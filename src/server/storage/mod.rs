@@ -249,9 +249,12 @@ impl Driver for Process<'_> {
                 let message = message.inspect_err(|error| server.reject(conn, error)).ok();
                 message.map(|message| Input::Peer { conn, from, request: frame.request, message })
             }
-            // A node ignores these: other roles were rejected, it has no state to clean up for a closed connection, and
-            // it signs no certificates.
-            Event::Received { .. } | Event::Gone { .. } | Event::Signed { .. } => None,
+            Event::Gone { conn } => {
+                self.node.forget_connection(conn);
+                None
+            }
+            // A node ignores these: other roles were rejected, and it signs no certificates.
+            Event::Received { .. } | Event::Signed { .. } => None,
             Event::Dialed(conn, event) => self.dialed(server, conn, event)?,
             Event::Disk(event) => Some(Input::Disk(event)),
             Event::Stored(outcome) => Some(Input::Access(NodeInput::Stored(outcome))),

@@ -204,10 +204,12 @@ impl World {
         conn.is_over |= !at_dialer;
         let conn = conn.clone();
         if !at_dialer {
-            if matches!(self.procs[conn.listener.0].running, Running::Manager(_)) {
-                self.tell_manager(conn.listener, manager::io::Input::Gone { conn: ConnId(id) });
-            }
-            return;
+            let (listener, conn) = (conn.listener, ConnId(id));
+            return match &mut self.procs[listener.0].running {
+                Running::Manager(_) => self.tell_manager(listener, manager::io::Input::Gone { conn }),
+                Running::Node(machine) => machine.forget_connection(conn),
+                Running::Client(_) | Running::Down => {}
+            };
         }
         let process = &mut self.procs[conn.dialer.0];
         let Some(link) = process.links.get_mut(&conn.link).filter(|link| link.conn == Some(id)) else {

@@ -219,6 +219,9 @@ impl World {
                 self.call_service(proc, |service, cx| service.redis(cx.now, conn, event));
             }
             NetEvent::Closed { conn, .. } => {
+                if let Running::Node(machine) = &mut self.procs[proc.0].running {
+                    machine.forget_connection(conn);
+                }
                 self.call_service(proc, |service, cx| {
                     if !service.forget(conn) {
                         service.closed(cx, conn);

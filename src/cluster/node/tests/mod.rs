@@ -412,11 +412,16 @@ fn an_owner_that_stood_still_takes_the_writes_that_were_answered_without_it() {
     assert!(stage.node.engine().outline(at, b"late").is_some(), "nobody owes it to this node");
 }
 
-/// Whether a put that has waited in a stopped node replaces what others have acknowledged since.
-fn is_replaced_late(planted: Planted) -> bool {
+/// Whether a put that has waited in a stopped node replaces what others have acknowledged since. Before the stop, this
+/// number of other clients has connected and left.
+fn is_replaced_late(planted: Planted, other_clients: u64) -> bool {
     let table = table(1, settled(&[1, 2, 3]));
     let mut stage = Stage::opened(SimDisk::default(), &table, Options { planted, ..options("node1") });
     stage.tell(Input::Opened { conn: CLIENT, sent_us: stage.now_us });
+    for conn in (0..other_clients).map(|number| ConnId(1000 + number)) {
+        stage.tell(Input::Opened { conn, sent_us: stage.now_us });
+        stage.node.forget_connection(conn);
+    }
     // The put waits in the socket while the node is paused for three seconds. Meanwhile its client has retried
     // elsewhere and written a newer value. That value arrives as a hint, which carries no client's write id.
     let time_left = TimeLeft { ttl_ms: 2000, sent_us: stage.now_us + 100_000 };
@@ -433,8 +438,13 @@ fn is_replaced_late(planted: Planted) -> bool {
 
 #[test]
 fn the_first_request_on_a_connection_does_not_replace_what_was_written_while_it_waited() {
-    assert!(!is_replaced_late(Planted::NONE));
-    assert!(is_replaced_late(Planted::one(Mutant::FirstIsFresh)), "the mistake does not show here");
+    assert!(!is_replaced_late(Planted::NONE, 0));
+    assert!(is_replaced_late(Planted::one(Mutant::FirstIsFresh), 0), "the mistake does not show here");
+}
+
+#[test]
+fn a_late_request_is_recognised_on_a_connection_that_has_outlived_many_others() {
+    assert!(!is_replaced_late(Planted::NONE, 10_000));
 }
 
 fn delete(client: u128) -> DataRequest {

@@ -18,8 +18,8 @@
 //! baselines then stay unchanged until all sockets have been drained.
 
 use crate::limits::ADMISSION_WAIT_MS;
-use gtstore_engine::lookup::Lookup;
-use gtstore_protocol::limits::{CONNECTIONS_MAX, REQUEST_TTL_MS_MAX};
+use gtstore_engine::lookup::Unordered;
+use gtstore_protocol::limits::REQUEST_TTL_MS_MAX;
 use gtstore_protocol::types::{ConnId, Instant};
 use gtstore_protocol::wire::peer::TimeLeft;
 
@@ -40,10 +40,11 @@ const DRIFT_US: i64 = 12_000;
 /// A cap on clock readings: above any real one, and low enough that offset arithmetic cannot overflow.
 const FAR_US: u64 = 1 << 60;
 
-/// The smallest offsets seen on each accepted connection.
+/// The smallest offsets seen on each open connection. None may be dropped earlier, or its next message would pass for
+/// fresh however long it has waited.
 #[derive(Debug)]
 pub struct Freshness {
-    links: Lookup<ConnId, Offsets>,
+    links: Unordered<ConnId, Offsets>,
     /// Whether the last turn drained all sockets, so that messages read now have not queued here.
     is_calm: bool,
     /// If the loop wakes after this time, it was stalled.
@@ -74,13 +75,7 @@ struct Offsets {
 impl Default for Freshness {
     fn default() -> Self {
         let (awake_until, behind_until) = (Instant(u64::MAX), Instant(0));
-        Self {
-            links: Lookup::new(2 * CONNECTIONS_MAX),
-            is_calm: false,
-            awake_until,
-            behind_until,
-            last: None,
-        }
+        Self { links: Unordered::default(), is_calm: false, awake_until, behind_until, last: None }
     }
 }
 
@@ -99,6 +94,11 @@ impl Freshness {
     /// Sets a new connection's baseline from its Hello, sent at `sent_us` by the dialer's clock.
     pub fn opened(&mut self, conn: ConnId, now: Instant, sent_us: u64) {
         self.waited_us(conn, now, sent_us);
+    }
+
+    /// Forgets a connection on which no more messages will come.
+    pub fn closed(&mut self, conn: ConnId) {
+        self.links.remove(&conn);
     }
 
     /// Ends a turn of the loop. `is_calm` says that the turn was short and drained all sockets. The next turn begins by
@@ -215,6 +215,18 @@ mod tests {
     fn late_ms(freshness: &mut Freshness, now_ms: u64, sent_ms: u64) -> u64 {
         let time_left = TimeLeft { ttl_ms: 2000, sent_us: sent_ms * 1000 };
         freshness.arrival(ConnId(1), Instant(now_ms * 1000), time_left).waited_us / 1000
+    }
+
+    #[test]
+    fn a_connection_is_remembered_until_it_closes_however_many_others_come_and_go() {
+        let mut freshness = Freshness::default();
+        freshness.opened(ConnId(1), Instant(0), 0);
+        for conn in (2..100_000).map(ConnId) {
+            freshness.opened(conn, Instant(0), 0);
+            freshness.closed(conn);
+            assert!(freshness.links.get(&conn).is_none());
+        }
+        assert_eq!(late_ms(&mut freshness, 5000, 1000), 4000);
     }
 
     #[test]
