@@ -6,6 +6,7 @@
 use ahash::RandomState;
 use gtstore_protocol::limits::PREFETCHED_KEYS;
 use smallvec::SmallVec;
+use std::collections::VecDeque;
 use std::hash::Hash;
 
 /// The number of marks (references to entries) per bucket. Eight fill one cache line.
@@ -49,7 +50,7 @@ impl<K: Hash + Eq, V> Unordered<K, V> {
     }
 }
 
-/// A bounded map that forgets its oldest entry when it is full.
+/// A bounded map that forgets its oldest entries: when it is full, and when its owner says that they are too old.
 ///
 /// Entries are stored in a ring in insertion order, so writes are sequential. Only their marks are accessed
 /// randomly, one bucket per key. The mark of an evicted entry is ignored and eventually overwritten. A full bucket
@@ -65,9 +66,12 @@ pub struct Lookup<K, V> {
     hasher: RandomState,
     /// The length is zero or a power of two.
     buckets: Vec<Bucket>,
-    entries: Vec<(K, V)>,
+    /// The oldest is in front.
+    entries: VecDeque<(K, V)>,
     /// The sequence number of the next entry, starting at 1.
     next: u64,
+    /// The value of `next` at the last call of [`forget_old`](Self::forget_old).
+    first_young: u64,
     capacity: usize,
 }
 
@@ -88,17 +92,29 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
     #[must_use]
     pub fn new(capacity: usize) -> Self {
         let hasher = RandomState::with_seeds(1, 2, 3, 4);
-        Self { hasher, buckets: Vec::new(), entries: Vec::new(), next: 1, capacity: capacity.max(1) }
+        let (buckets, entries) = Default::default();
+        Self { hasher, buckets, entries, next: 1, first_young: 1, capacity: capacity.max(1) }
     }
 
     /// Changes the capacity. The newest entries stay, in their order.
     pub fn set_capacity(&mut self, capacity: usize) {
-        if capacity.max(1) != self.capacity {
-            let (oldest, mut entries) = (self.place(self.next), std::mem::take(&mut self.entries));
-            entries.rotate_left(oldest);
-            *self = Self::new(capacity);
-            let dropped = entries.len().saturating_sub(self.capacity);
-            entries.into_iter().skip(dropped).for_each(|(key, value)| self.insert(key, value));
+        self.capacity = capacity.max(1);
+        self.keep_newest(self.capacity);
+    }
+
+    /// Forgets the entries that were already there at the last call. If it is called at intervals, each entry stays for
+    /// between one and two of them, unless the map is full.
+    pub fn forget_old(&mut self) {
+        let added = self.next - std::mem::replace(&mut self.first_young, self.next);
+        self.keep_newest(usize::try_from(added).unwrap_or(usize::MAX));
+    }
+
+    /// Forgets all but `count` entries. Their memory is freed if it is beyond the capacity, or mostly unused.
+    fn keep_newest(&mut self, count: usize) {
+        self.entries.drain(..self.entries.len().saturating_sub(count));
+        if self.entries.capacity() > self.capacity.min(4 * self.entries.len()) {
+            self.entries.shrink_to(self.capacity.min(2 * self.entries.len()));
+            self.rehash();
         }
     }
 
@@ -122,18 +138,17 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
     }
 
     fn add(&mut self, hash: u64, key: K, value: V) {
-        if self.entries.len() < self.capacity {
-            self.entries.push((key, value));
-            self.next += 1;
-            if self.entries.len() > self.buckets.len() * SHARE {
-                return self.grow();
-            }
-        } else {
-            let place = self.place(self.next);
-            if let Some(oldest) = self.entries.get_mut(place) {
-                *oldest = (key, value);
-            }
-            self.next += 1;
+        let count = self.entries.len();
+        if count == self.capacity {
+            self.entries.pop_front();
+        } else if count == self.entries.capacity() {
+            // A ring touches all of its allocation in turn, so that must not exceed the capacity.
+            self.entries.reserve_exact(count.clamp(1, self.capacity - count));
+        }
+        self.entries.push_back((key, value));
+        self.next += 1;
+        if self.entries.len() > self.buckets.len() * SHARE {
+            return self.rehash();
         }
         self.mark(hash, self.next - 1);
     }
@@ -143,12 +158,6 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
     pub fn get(&self, key: &K) -> Option<&V> {
         let place = self.find(self.hasher.hash_one(key), key)?;
         self.entries.get(place).map(|entry| &entry.1)
-    }
-
-    /// The value stored for a key, mutably.
-    pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        let place = self.find(self.hasher.hash_one(key), key)?;
-        self.entries.get_mut(place).map(|entry| &mut entry.1)
     }
 
     /// Loads the buckets of the first [`PREFETCHED_KEYS`] keys into the processor's cache. All are hashed first, so
@@ -165,24 +174,15 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
     fn find(&self, hash: u64, key: &K) -> Option<usize> {
         let bucket = self.buckets.get(self.bucket_of(hash))?;
         let marked = bucket.0.iter().filter(|mark| mark.check == check_of(hash));
-        let mut places = marked.filter_map(|mark| {
-            let age = self.age(*mark);
-            (age <= self.entries.len() as u64).then(|| self.place(self.next - age))
-        });
+        let mut places = marked.filter_map(|mark| self.place(*mark));
         places.find(|&place| self.entries.get(place).is_some_and(|entry| entry.0 == *key))
     }
 
-    /// The age of a mark's entry in insertions, 1 for the newest. Exceeds the ring's length if it was evicted.
-    fn age(&self, mark: Mark) -> u64 {
-        // A difference of 0 means that the 32-bit number has wrapped, so the entry is long gone.
-        match (self.next as u32).wrapping_sub(mark.number) {
-            0 => u64::MAX,
-            age => age.into(),
-        }
-    }
-
-    fn place(&self, number: u64) -> usize {
-        ((number - 1) % self.capacity as u64) as usize
+    /// The ring index of a mark's entry; `None` if that is forgotten. A mark whose 32-bit number has wrapped may name
+    /// another entry.
+    fn place(&self, mark: Mark) -> Option<usize> {
+        let newer = (self.next as u32).wrapping_sub(mark.number).wrapping_sub(1);
+        self.entries.len().checked_sub(newer as usize)?.checked_sub(1)
     }
 
     #[inline]
@@ -199,13 +199,12 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         marks[0] = Mark { number: number as u32, check: check_of(hash) };
     }
 
-    /// Doubles the number of buckets and rehashes all entries.
-    fn grow(&mut self) {
-        self.buckets = vec![Bucket::default(); (self.buckets.len() * 2).max(1)];
-        for number in self.next - self.entries.len() as u64..self.next {
-            if let Some(entry) = self.entries.get(self.place(number)) {
-                self.mark(self.hasher.hash_one(&entry.0), number);
-            }
+    /// Fits the number of buckets to that of the entries, and marks all entries again.
+    fn rehash(&mut self) {
+        self.buckets = vec![Bucket::default(); self.entries.len().div_ceil(SHARE).next_power_of_two()];
+        let oldest = self.next - self.entries.len() as u64;
+        for place in 0..self.entries.len() {
+            self.mark(self.hasher.hash_one(&self.entries[place].0), oldest + place as u64);
         }
     }
 }
@@ -229,6 +228,47 @@ mod tests {
         assert_eq!(held(&map), [3, 4, 5, 6, 7]);
         map.set_capacity(2);
         assert_eq!(held(&map), [6, 7]);
+    }
+
+    #[test]
+    fn an_entry_outlives_one_call_of_forget_old_but_not_two() {
+        let mut map = Lookup::new(100);
+        let held = |map: &Lookup<u8, ()>| Vec::from_iter((0..9).filter(|key| map.get(key).is_some()));
+        (0..3).for_each(|key| map.insert(key, ()));
+        map.forget_old();
+        (3..5).for_each(|key| map.insert(key, ()));
+        assert_eq!(held(&map), [0, 1, 2, 3, 4]);
+        map.forget_old();
+        assert_eq!(map.insert_new(1, ()), None);
+        assert_eq!(held(&map), [1, 3, 4]);
+        map.forget_old();
+        assert_eq!(held(&map), [1]);
+        map.forget_old();
+        assert!(held(&map).is_empty());
+    }
+
+    #[test]
+    fn memory_stays_within_the_capacity_and_follows_the_rate_of_new_entries() {
+        let (mut map, mut keys) = (Lookup::new(3000), 0_u64..);
+        keys.by_ref().take(10_000).for_each(|key| map.insert(key, key));
+        assert_eq!((map.entries.capacity(), map.buckets.len()), (3000, 1024));
+        map.forget_old();
+        for _ in 0..100 {
+            let young: Vec<u64> = keys.by_ref().take(50).collect();
+            young.iter().for_each(|&key| map.insert(key, key));
+            map.forget_old();
+            assert!(young.iter().all(|key| map.get(key) == Some(key)));
+            assert!(map.entries.capacity() <= 200 && map.buckets.len() <= 32);
+        }
+    }
+
+    #[test]
+    fn entries_are_found_while_their_numbers_wrap() {
+        let mut map = Lookup { next: u64::from(u32::MAX) - 10, ..Lookup::new(4) };
+        for key in 4..30 {
+            map.insert(key, key);
+            assert_eq!((map.get(&key), map.get(&(key - 4))), (Some(&key), None));
+        }
     }
 
     #[test]

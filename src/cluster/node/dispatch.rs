@@ -474,6 +474,7 @@ impl Node {
                 self.route(id, Event::Due);
             }
         }
+        self.env.replica.recent.tick(self.env.now());
         self.upkeep.transfers.tick(&mut self.env);
         self.upkeep.leftovers.tick(&mut self.env);
         self.upkeep.deleted.tick(&mut self.env);

@@ -1,17 +1,20 @@
 //! The dots of the most recent client writes, so that a retry is recognised and not applied twice.
 
-use crate::limits::REPLY_TABLE_MAX;
+use crate::limits::{REPLY_TABLE_MAX, REPLY_TABLE_MS};
 use crate::pending::RowId;
 use gtstore_engine::HashedKey;
 use gtstore_engine::lookup::Lookup;
 use gtstore_protocol::memory::Budget;
-use gtstore_protocol::types::{Dot, OpId};
+use gtstore_protocol::types::{Dot, Instant, OpId};
 use std::hash::{Hash, Hasher};
 
-/// The last [`REPLY_TABLE_MAX`] writes that this node coordinated or stored. Below a memory budget of 1 GiB they are
-/// fewer, so that they take about a fortieth of it.
+/// The writes that this node has coordinated or stored in the last [`REPLY_TABLE_MS`], up to [`REPLY_TABLE_MAX`] of
+/// them. Below a memory budget of 1 GiB they are fewer, so that they take about a fortieth of it.
 #[derive(Debug)]
-pub struct RecentWrites(Lookup<WriteName, Applied>);
+pub struct RecentWrites {
+    writes: Lookup<WriteName, Applied>,
+    forget_at: Instant,
+}
 
 /// The client's id for a write, with a hash of keyspace and key: a client that uses one id for two keys must not lose
 /// the second write.
@@ -47,22 +50,31 @@ impl Hash for WriteName {
 
 impl RecentWrites {
     pub(super) fn new(budget: Budget) -> Self {
-        Self(Lookup::new(capacity(budget)))
+        Self { writes: Lookup::new(capacity(budget)), forget_at: Instant(0) }
     }
 
     pub(super) fn set_budget(&mut self, budget: Budget) {
-        self.0.set_capacity(capacity(budget));
+        self.writes.set_capacity(capacity(budget));
+    }
+
+    /// Forgets the writes that no client retries any more. It needs no deadline, because a later call only keeps them
+    /// longer.
+    pub fn tick(&mut self, now: Instant) {
+        if now >= self.forget_at {
+            self.forget_at = now.after_ms(REPLY_TABLE_MS);
+            self.writes.forget_old();
+        }
     }
 
     /// Remembers a write that this node coordinates.
     pub fn note_own(&mut self, name: WriteName, dot: Dot, row: RowId) {
-        self.0.insert(name, Applied { dot, row: Some(row) });
+        self.writes.insert(name, Applied { dot, row: Some(row) });
     }
 
     /// Remembers a write that a peer coordinates. Returns an attempt at the same write by another coordinator.
     pub(super) fn note_stored(&mut self, name: WriteName, dot: Dot) -> Option<Applied> {
         let new = Applied { dot, row: None };
-        let known = self.0.insert_new(name, new)?;
+        let known = self.writes.insert_new(name, new)?;
         if known.dot.actor != dot.actor {
             return Some(*known);
         }
@@ -72,12 +84,12 @@ impl RecentWrites {
     }
 
     pub fn find(&self, name: WriteName) -> Option<Applied> {
-        self.0.get(&name).copied()
+        self.writes.get(&name).copied()
     }
 
     /// Prefetches the memory that a group of writes will touch.
     pub fn prefetch(&self, names: impl Iterator<Item = WriteName>) {
-        self.0.prefetch(names);
+        self.writes.prefetch(names);
     }
 }
 

@@ -2,8 +2,8 @@
 //! one by one. Each scenario also runs with the planted bug that it guards against.
 
 use super::*;
-use crate::limits::{SETTLE_MS, UNOWED_ROWS_MAX};
-use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
+use crate::limits::{REPLY_TABLE_MS, SETTLE_MS, UNOWED_ROWS_MAX};
+use gtstore_protocol::limits::{BATCH_REQUESTS_MAX, REQUEST_TTL_MS_MAX};
 use gtstore_protocol::ring::Conflict;
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::client::{DATA_REQUEST, RequestRef};
@@ -296,6 +296,27 @@ fn a_retry_in_the_same_turn_is_applied_once_and_answered_twice() {
     assert_eq!(keys, b"ab");
     stage.answer(2, batch, PeerReply::STORED);
     assert_eq!(stage.succeeded(), [2, 0, 1]);
+}
+
+#[test]
+fn a_write_is_remembered_until_its_last_possible_retry_and_then_forgotten() {
+    let last_retry_ms = 2 * u64::from(REQUEST_TTL_MS_MAX) + 1000;
+    // The node forgets at intervals, so try a write at each point of one.
+    for written_at_ms in (0..=REPLY_TABLE_MS).step_by(10_000) {
+        let mut stage = Stage::with(&table(1, settled(&[1])));
+        let dot_after = |stage: &mut Stage, ms: u64| {
+            (0..ms / 1000).for_each(|_| stage.pass_ms(1000));
+            let mut request = put_at(b'a');
+            request.terms_mut().quorum = 1;
+            stage.ask(request);
+            stage.sync();
+            assert!(matches!(stage.told(), Some(DataResult::Stored { .. })));
+            stage.node.engine().outline(place().shard(), b"a").unwrap().siblings()[0].dot
+        };
+        let first = dot_after(&mut stage, written_at_ms);
+        assert_eq!(dot_after(&mut stage, last_retry_ms), first, "written at {written_at_ms} ms");
+        assert_ne!(dot_after(&mut stage, 2 * REPLY_TABLE_MS - last_retry_ms + 2000), first);
+    }
 }
 
 #[test]
