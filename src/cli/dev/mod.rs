@@ -382,7 +382,8 @@ fn print_processes(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResu
         let condition = server.process.condition().to_owned();
         let [addr, page] =
             [&server.addr, &server.page].map(|at| if at.is_empty() { "-".to_owned() } else { at.clone() });
-        vec![what, addr, pid, condition, server.process.log.display().to_string(), page]
+        let redis = server.redis.as_deref().unwrap_or("-").to_owned();
+        vec![what, addr, pid, condition, server.process.log.display().to_string(), page, redis]
     };
     let mut rows: Vec<_> = cluster.managers.iter_mut().map(|it| row(it.process.name.clone(), it)).collect();
     for server in &mut cluster.nodes {
@@ -392,7 +393,7 @@ fn print_processes(out: &mut dyn Write, cluster: &mut DevCluster) -> CommandResu
         let name = if is_named { server.process.name.clone() } else { format!("node {}", server.id) };
         rows.push(row(name, server));
     }
-    let headings = ["Process", "Address", "PID", "Is", "Log", "HTTP"];
+    let headings = ["Process", "Address", "PID", "Is", "Log", "HTTP", "Redis"];
     Ok(out.write_all(table_sparing(&headings, &[2], rows, &["Log"]).as_bytes())?)
 }
 

@@ -166,6 +166,23 @@ fn dev_tells_the_redis_addresses_of_its_nodes() {
 }
 
 #[test]
+fn the_list_of_processes_has_each_nodes_redis_address() {
+    let dir = TempDir::new().unwrap();
+    let mut shell = Shell::start(dir.path(), "3");
+    shell.types("processes");
+    let addrs =
+        ["/node-1.log", "/node-2.log"].map(|log| shell.says(log).rsplit(' ').next().unwrap().to_owned());
+    assert_ne!(addrs[0], addrs[1]);
+    for addr in addrs {
+        let (mut stream, mut answer) = (TcpStream::connect(addr).unwrap(), [0; 7]);
+        stream.write_all(b"PING\r\n").unwrap();
+        stream.read_exact(&mut answer).unwrap();
+        assert_eq!(text(&answer), "+PONG\r\n");
+    }
+    shell.end();
+}
+
+#[test]
 fn each_of_three_managers_can_be_stopped_and_a_later_run_finds_all_of_them() {
     let dir = tempfile::tempdir().unwrap();
     let script =
