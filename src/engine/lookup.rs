@@ -11,7 +11,7 @@ use std::hash::Hash;
 
 /// The number of marks (references to entries) per bucket. Eight fill one cache line.
 const MARKS: usize = 8;
-/// Average entries per bucket. At half load, overflows are rare.
+/// Average entries per bucket in a full map. At half load, overflows are rare.
 const SHARE: usize = MARKS / 2;
 
 /// A map that keeps its entries until they are removed.
@@ -54,7 +54,9 @@ impl<K: Hash + Eq, V> Unordered<K, V> {
 ///
 /// Entries are stored in a ring in insertion order, so writes are sequential. Only their marks are accessed
 /// randomly, one bucket per key. The mark of an evicted entry is ignored and eventually overwritten. A full bucket
-/// evicts its oldest entry early; this affects under 1 % of entries, which were close to eviction anyway.
+/// evicts its oldest entry early. In a full map this affects under 1 % of entries, which were close to eviction anyway.
+/// The oldest entries of a small map may be young, so it has a bucket for each entry until it has all its buckets, and
+/// loses about one entry in a million.
 ///
 /// ```text
 /// bucket   | mark | mark | ... 8 of them       by the low bits of the key's hash
@@ -147,7 +149,7 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         }
         self.entries.push_back((key, value));
         self.next += 1;
-        if self.entries.len() > self.buckets.len() * SHARE {
+        if self.buckets_wanted() > self.buckets.len() {
             return self.rehash();
         }
         self.mark(hash, self.next - 1);
@@ -199,9 +201,13 @@ impl<K: Hash + Eq, V> Lookup<K, V> {
         marks[0] = Mark { number: number as u32, check: check_of(hash) };
     }
 
+    fn buckets_wanted(&self) -> usize {
+        self.entries.len().min(self.capacity.div_ceil(SHARE))
+    }
+
     /// Fits the number of buckets to that of the entries, and marks all entries again.
     fn rehash(&mut self) {
-        self.buckets = vec![Bucket::default(); self.entries.len().div_ceil(SHARE).next_power_of_two()];
+        self.buckets = vec![Bucket::default(); self.buckets_wanted().next_power_of_two()];
         let oldest = self.next - self.entries.len() as u64;
         for place in 0..self.entries.len() {
             self.mark(self.hasher.hash_one(&self.entries[place].0), oldest + place as u64);
@@ -258,7 +264,18 @@ mod tests {
             young.iter().for_each(|&key| map.insert(key, key));
             map.forget_old();
             assert!(young.iter().all(|key| map.get(key) == Some(key)));
-            assert!(map.entries.capacity() <= 200 && map.buckets.len() <= 32);
+            assert!(map.entries.capacity() <= 200 && map.buckets.len() <= 256);
+        }
+    }
+
+    #[test]
+    fn a_map_that_has_shrunk_keeps_every_entry_of_a_burst() {
+        let mut map = Lookup::new(1 << 18);
+        for burst in [0..4096_u64, 10_000..11_024, 20_000..24_096] {
+            burst.clone().for_each(|key| map.insert(key, ()));
+            assert_eq!(burst.filter(|key| map.get(key).is_none()).count(), 0);
+            (0..2).for_each(|_| map.forget_old());
+            assert_eq!(map.buckets.len(), 1);
         }
     }
 

@@ -99,9 +99,9 @@ pub(crate) const READERS_BYTES_MIN: u64 = 10 << 20;
 /// and recognise a late first attempt whose retry already ran elsewhere. At 100,000 writes a second this covers
 /// 2.6 seconds, more than the default timeout. The table grows on demand, to about 25 MiB.
 pub(crate) const REPLY_TABLE_MAX: usize = 1 << 18;
-/// How long a node remembers a write id at least, in milliseconds, unless that table is full. It forgets the id within
-/// twice this time, so that the table's size follows the rate of writes. A client may restart a write for as long as the
-/// longest timeout, and the last attempt may take that long again.
+/// A node forgets a write id after between one and two times this many milliseconds, so that the table's size follows
+/// the rate of writes. A client may send a write again for as long as the longest timeout, and the last attempt may
+/// take that long too.
 pub(crate) const REPLY_TABLE_MS: u64 = 3 * gtstore_protocol::limits::REQUEST_TTL_MS_MAX as u64;
 
 /// A batch is sent once it has this many bytes. The receiver starts on it only when all of it has arrived.
