@@ -16,6 +16,7 @@ use gtstore_protocol::wire::frame::write_frame;
 use gtstore_protocol::wire::hello::{Hello, Opening, Role};
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::time::Duration;
 
 /// What a process may take for bad input that it has dealt with.
 const GROWTH_KIB_MAX: u64 = 4096;
@@ -163,6 +164,23 @@ fn another_protocol_version_or_cluster_is_refused_in_words() {
         assert_eq!((logged.with(versions).len(), logged.with(&of_another).len()), (1, 2));
         assert!(server.process().runs());
     }
+}
+
+#[test(busy)]
+fn clients_that_come_and_go_leave_nothing_in_a_node() {
+    let mut cluster = Cluster::new(1, 1);
+    let [node] = &mut cluster.nodes[..] else { panic!("one node") };
+    let mut resident_kib_after = |clients: usize| {
+        for _ in 0..clients {
+            // A reset leaves no port in TIME_WAIT.
+            socket2::SockRef::from(&welcomed(node)).set_linger(Some(Duration::ZERO)).unwrap();
+        }
+        node.process().resident_kib()
+    };
+    let before = resident_kib_after(1000);
+    // A node has about 100 bytes for each open connection's clock.
+    let growth_kib = resident_kib_after(15_000).saturating_sub(before);
+    assert!(growth_kib < 1000, "it has grown by {growth_kib} KiB");
 }
 
 fn put_result(client: &mut Client, key: Bytes, value: Bytes) -> DataResult {
