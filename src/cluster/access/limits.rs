@@ -39,7 +39,8 @@ pub(crate) const ENDS_SOON_MS: u64 = 14 * DAY_MS;
 /// Most certificates that one holder of a user's certificate gets in a day. Each costs a sync on every server, and a
 /// line in the audit.
 pub(crate) const USER_RENEWALS_PER_DAY_MAX: u8 = 20;
-/// Most dropped users whose old certificates are remembered as invalid. Beyond this the earliest is forgotten.
+/// Most dropped users whose old certificates are remembered as invalid. Beyond this the earliest is forgotten, and a
+/// user's certificate from the cluster's own CA is valid only with a record.
 pub(crate) const DROPPED_MAX: usize = 4096;
 
 /// How far a user may run ahead of its limits, in milliseconds, so that a burst within the average passes.

@@ -14,6 +14,7 @@
 
 use super::invitation::digest_of;
 use crate::limits::{DROPPED_MAX, USER_RENEWALS_PER_DAY_MAX};
+use crate::user::ADMIN;
 use gtstore_protocol::certificate::{Certificate, Fingerprint, Holder, Lapse, MANAGER_NAME, MEMBER_NAME};
 use gtstore_protocol::limits::certs::{
     AUTHORITY_VALID_MS, BACKDATE_MS, COMMON_NAME_BYTES_MAX, DAY_MS, HOLDERS_MAX, HOST_BYTES_MAX, HOSTS_MAX,
@@ -318,7 +319,11 @@ impl Ledger {
         let ends_it = |(name, at): &(String, WallMs)| {
             *name == certificate.name && (certificate.holder.is_some() || certificate.begins <= *at)
         };
-        self.dropped.iter().any(ends_it).then_some("the certificate is of a user that was dropped")
+        // A full list may have lost the name. The only user for whom the cluster's CA signs without a record is admin.
+        let may_be_forgotten =
+            self.dropped.len() >= DROPPED_MAX && certificate.holder.is_some() && certificate.name != ADMIN;
+        (may_be_forgotten || self.dropped.iter().any(ends_it))
+            .then_some("the certificate is of a user that was dropped")
     }
 
     /// Until when a connection may last that was made with this certificate. A server's connection outlasts the

@@ -188,6 +188,19 @@ fn a_user_that_is_added_again_has_none_of_the_old_certificates() {
 }
 
 #[test]
+fn a_dropped_users_certificate_stays_invalid_however_many_others_are_dropped() {
+    let mut ledger = Ledger::default();
+    let (old, bob) = (join(&mut ledger, "ann", false, 1), join(&mut ledger, "bob", false, 2));
+    ledger.drop_user("ann", NOW);
+    (0..=crate::limits::DROPPED_MAX).for_each(|number| ledger.drop_user(&format!("user{number}"), NOW));
+    let new = join(&mut ledger, "ann", false, 3);
+    assert!(ledger.refusal(&old).is_some() && renew(&mut ledger, &old, NOW).is_err());
+    let unrecorded_admin = Certificate { name: "admin".to_owned(), ..old };
+    let foreign = Certificate { holder: None, ..bob.clone() };
+    assert_eq!([&new, &bob, &unrecorded_admin, &foreign].map(|it| ledger.refusal(it)), [None; 4]);
+}
+
+#[test]
 fn only_servers_are_asked_to_renew_and_only_until_they_have() {
     let mut ledger = Ledger::default();
     let (node, user) = (join(&mut ledger, "n1", true, 1), join(&mut ledger, "ann", false, 2));
