@@ -154,7 +154,7 @@ pub(crate) fn follow(store: &mut Store, out: &mut Output<'_>, prefix: &[u8], for
         }
         out.flush()?;
         if json["partial"] == true && !std::mem::replace(&mut has_warned, true) {
-            warn("there are too many requests to show all; name a longer prefix");
+            warn("there are too many requests to show all, so some are left out");
         }
         if clock::mono() >= until {
             return poller.finish(out);
