@@ -15,7 +15,7 @@ use super::interrupt;
 use super::output::{Output, cells, object};
 use crate::limits::ACCESS_CONFIRM_MS;
 use gtstore_access::admin::{AccessReply, AccessRequest, Change, Link, Refusal, Standing, UserEdit};
-use gtstore_access::{Pattern, Version};
+use gtstore_access::{CHANNELS, Pattern, Version};
 use gtstore_client::{Store, Target};
 use gtstore_net::random;
 use gtstore_ports::redis::run::Database;
@@ -41,7 +41,8 @@ pub(super) fn apply(store: &mut Store, out: &mut Output<'_>, asked: Change, done
 }
 
 fn keyspaces_in(edit: &UserEdit) -> BTreeSet<&str> {
-    edit.read.iter().chain(&edit.write).flatten().filter_map(Pattern::keyspace).collect()
+    let names = edit.read.iter().chain(&edit.write).flatten().filter_map(Pattern::keyspace);
+    names.filter(|&name| name != CHANNELS).collect()
 }
 
 /// Prints a note for each keyspace that does not exist. Rights and the audit may name a keyspace that is created later,

@@ -14,10 +14,10 @@ use std::os::unix::fs::PermissionsExt;
 #[test]
 fn a_right_in_a_keyspace_that_is_not_made_yet_gets_a_note_and_no_error() {
     let cluster = Cluster::secure(1, 1);
-    let output = cluster.run(&["user", "add", "ann", "--read", "carts/*"]);
+    let output = cluster.run(&["user", "add", "ann", "--read", "carts/*,@channels/*"]);
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(
-        said.starts_with("note: there is no keyspace \"carts\" yet") && !said.contains("gtstore:"),
+        said.starts_with("note: there is no keyspace \"carts\" yet") && said.lines().count() == 1,
         "{said}"
     );
     assert!(printed(output).starts_with("OK, added user ann"));
