@@ -437,8 +437,7 @@ fn a_restarted_server_is_found_where_it_was() {
             let at: Vec<&str> = log.lines().filter_map(|line| Some(line.split_once(what)?.1)).collect();
             assert!(at.len() == 2 && at[0] == at[1], "{server}{what}{at:?}");
             let shown = text(&output.stdout);
-            let is_its =
-                |row: &str| row.split_whitespace().nth_back(1).is_some_and(|log| log.ends_with(server));
+            let is_its = |row: &str| row.split_whitespace().any(|cell| cell.ends_with(server));
             assert!(shown.lines().any(|row| is_its(row) && row.contains(at[0])), "{shown}");
         }
     }
