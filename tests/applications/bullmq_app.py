@@ -25,7 +25,9 @@ async def main():
     # As QueueEvents waits for them.
     newest = (await redis.xrevrange("bull:paint:events", count=1))[0][0]
     events = asyncio.create_task(redis.xread({"bull:paint:events": newest}, block=0))
-    worker = Worker("paint", process, {"connection": OTHER_URL})
+    # An idle worker blocks for 5 s, which is also redis-py's default timeout. It would then retry for minutes, and so
+    # would its `close` if Python 3.11 loses the cancellation. That happens on Redis too.
+    worker = Worker("paint", process, {"connection": f"{OTHER_URL}?socket_timeout={PATIENCE}"})
     equal((await events)[0][1][0][1]["event"], "active")
 
     due = int(time.time() * 1000) / 1000 + 1

@@ -48,8 +48,10 @@ async def main():
     await until_async(all_are_acknowledged)
     equal(await result_of(abandoned), "abandoned")
     assert runs("later")[0] >= int(due.timestamp())
-    worker.cancel()
-    scheduler.cancel()
+    # Python 3.11 loses a cancellation that arrives just as redis-py has sent a command.
+    for running in worker, scheduler:
+        while running.cancel():
+            await asyncio.sleep(0.05)
 
 
 asyncio.run(main())
