@@ -25,9 +25,9 @@ async def main():
     # As QueueEvents waits for them.
     newest = (await redis.xrevrange("bull:paint:events", count=1))[0][0]
     events = asyncio.create_task(redis.xread({"bull:paint:events": newest}, block=0))
-    # An idle worker blocks for 5 s, which is also redis-py's default timeout. It would then retry for minutes, and so
-    # would its `close` if Python 3.11 loses the cancellation. That happens on Redis too.
-    worker = Worker("paint", process, {"connection": f"{OTHER_URL}?socket_timeout={PATIENCE}"})
+    # If Python 3.11 loses a cancellation, `close` waits for the idle worker's BZPOPMIN. That must block for less than
+    # redis-py's timeout of 5 s, or it is retried for minutes, as it is on Redis.
+    worker = Worker("paint", process, {"connection": OTHER_URL, "drainDelay": 1})
     equal((await events)[0][1][0][1]["event"], "active")
 
     due = int(time.time() * 1000) / 1000 + 1
