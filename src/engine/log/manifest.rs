@@ -23,11 +23,12 @@ use std::io;
 /// Most segments a manifest lists: at the default segment size, 64 TiB of log.
 pub const MANIFEST_SEGMENTS_MAX: usize = 1 << 20;
 const MAGIC: [u8; 8] = *b"GTSTMAN\0";
-/// The manifest's format versions for cluster levels 9 to 12. All have the same fields.
+/// The manifest's format versions for cluster levels 9 to 13. All have the same fields.
 const VERSION_1: u32 = 1;
 const VERSION_2: u32 = 2;
 const VERSION_3: u32 = 3;
 const VERSION_4: u32 = 4;
+const VERSION_5: u32 = 5;
 const HEAD_BYTES: usize = 32;
 const ENTRY_BYTES: usize = 16;
 const SUM_BYTES: usize = 4;
@@ -65,7 +66,8 @@ impl Manifest {
             level if level < Level::TEN => VERSION_1,
             Level::TEN => VERSION_2,
             Level::ELEVEN => VERSION_3,
-            _ => VERSION_4,
+            Level::TWELVE => VERSION_4,
+            _ => VERSION_5,
         });
         out.put_u32_le(u32::try_from(self.sealed.len()).unwrap_or(u32::MAX));
         out.put_u64_le(self.high_water);
@@ -97,6 +99,7 @@ impl Manifest {
             VERSION_2 => Level::TEN,
             VERSION_3 => Level::ELEVEN,
             VERSION_4 => Level::TWELVE,
+            VERSION_5 => Level::THIRTEEN,
             other => return Err(ManifestError::Version(other)),
         };
         let count = fields.get_u32_le();

@@ -20,8 +20,10 @@ impl Level {
     pub const ELEVEN: Self = Self(11);
     /// Level 12. `docs/design/upgrades.md` lists what it adds.
     pub const TWELVE: Self = Self(12);
+    /// Level 13. `docs/design/upgrades.md` lists what it adds.
+    pub const THIRTEEN: Self = Self(13);
     /// The newest level of this build. A new cluster starts at it.
-    pub const NEWEST: Self = Self::TWELVE;
+    pub const NEWEST: Self = Self::THIRTEEN;
 
     /// The longest value that all servers of this level can take, in bytes.
     #[must_use]

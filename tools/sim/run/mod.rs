@@ -219,7 +219,7 @@ impl Run {
             Setup { n, sectors: shape.sectors, evict_after_ms: None, tuning, planted: settings.planted };
         let mut world = World::new(rng.any(), fair, setup);
         if settings.upgrades {
-            let levels = [Level::OLDEST, Level::TEN, Level::ELEVEN, Level::ELEVEN];
+            let levels = [Level::OLDEST, Level::TEN, Level::ELEVEN, Level::TWELVE];
             world.use_old_release(levels[(settings.seed % 4) as usize]);
         }
         world.journal = settings.journal.then(Vec::new);

@@ -47,8 +47,11 @@ enum Phase {
     Done,
 }
 
-/// Whether servers of `level`, which is 9, 10 or 11, understand this kind of message between servers.
+/// Whether servers of `level`, which is 9 to 12, understand this kind of message between servers.
 fn is_known_at(level: Level, kind: u8) -> bool {
+    if level >= Level::TWELVE {
+        return true;
+    }
     if level >= Level::ELEVEN {
         return !LEVEL_12_KINDS.contains(&kind);
     }
