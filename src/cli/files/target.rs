@@ -1,14 +1,14 @@
 //! The destination of an export. A file is written as `FILE.partial` and renamed when complete, so an existing
 //! file is either untouched or fully replaced. A file that cannot be renamed over, such as one mounted into a
-//! container, is overwritten with the complete export instead.
+//! container, is overwritten with the complete export instead. Only its owner can read a new file.
 
 use crate::exit::{CommandResult, Failure};
-use gtstore_net::random;
+use gtstore_net::{private, random};
 use gtstore_protocol::text::printable;
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, BufWriter, IsTerminal, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 const STDOUT: &str = "standard output";
@@ -72,7 +72,7 @@ impl<'a> Target<'a> {
             Err(error) => return Err(error),
         };
         if let Some(there) = there {
-            // The new file must not be more widely readable than the old one.
+            // An export that its owner has shared with `chmod` stays shared.
             file.set_permissions(there.permissions())?;
         }
         Ok(Target::Beside { file: BufWriter::new(file), partial, path })
@@ -186,7 +186,7 @@ fn is_descriptor(path: &Path) -> bool {
 /// Opens an empty file and locks it against other exports while it stays open.
 fn alone(partial: &Path) -> io::Result<File> {
     loop {
-        let file = OpenOptions::new().write(true).create(true).truncate(false).open(partial)?;
+        let file = private::options().write(true).create(true).truncate(false).open(partial)?;
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -200,6 +200,8 @@ fn alone(partial: &Path) -> io::Result<File> {
             fs::metadata(partial).is_ok_and(|now| file.metadata().is_ok_and(|ours| now.ino() == ours.ino()));
         if is_still_there {
             file.set_len(0)?;
+            // An earlier export may have left the file with a wider mode. Some file systems have no modes to change.
+            let _ = private::restrict(partial);
             return Ok(file);
         }
     }
@@ -213,7 +215,7 @@ fn is_read_only(error: &io::Error) -> bool {
 /// Creates a file in the temporary directory, which only this user can open.
 fn temporary() -> io::Result<(File, PathBuf)> {
     let path = std::env::temp_dir().join(format!("gtstore-{:032x}.partial", random::id()?));
-    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(|error| {
+    let file = private::options().write(true).create_new(true).open(&path).map_err(|error| {
         let text =
             format!("no file can be created in its directory or in {}: {error}; set TMPDIR", path.display());
         io::Error::new(error.kind(), text)
@@ -290,6 +292,21 @@ mod tests {
         begun(&path).finish().unwrap();
         assert_eq!((fs::read(&path).unwrap(), partial.exists()), (b"new".into(), false));
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn a_new_export_is_private_until_its_owner_shares_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, partial) = (dir.path().join("all"), dir.path().join("all.partial"));
+        let exported_mode = || {
+            begun(&path).finish().unwrap();
+            fs::metadata(&path).unwrap().mode() & 0o777
+        };
+        assert_eq!(exported_mode(), 0o600);
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
+        assert_eq!(exported_mode(), 0o644);
+        fs::rename(&path, partial).unwrap();
+        assert_eq!(exported_mode(), 0o600, "a leftover does not pass its mode on");
     }
 
     #[test]
