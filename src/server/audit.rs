@@ -8,14 +8,17 @@
 use crate::limits::{AUDIT_BATCH, AUDIT_FILE_BYTES_MAX, AUDIT_PERIOD, AUDIT_QUEUE_MAX, LOG_DRAIN_WITHIN};
 use gtstore_access::audit::{Entry, Repeats, Trail};
 use gtstore_net::clock::wall;
+use gtstore_net::private;
 use gtstore_protocol::types::WallMs;
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
+
+/// The audit's directory in the data directory.
+pub(crate) const DIRECTORY: &str = "audit";
 
 static AUDIT: OnceLock<Audit> = OnceLock::new();
 
@@ -43,9 +46,9 @@ struct Queue {
 
 /// Starts the audit in a data directory, unless it runs already.
 pub(super) fn start(data_dir: &Path) -> Result<(), String> {
-    let folder = data_dir.join("audit");
+    let folder = data_dir.join(DIRECTORY);
     let failed = |error| format!("cannot keep the audit in {}: {error}", folder.display());
-    DirBuilder::new().recursive(true).mode(0o700).create(&folder).map_err(failed)?;
+    private::directory().recursive(true).create(&folder).map_err(failed)?;
     Trail::ALL.iter().try_for_each(|&trail| append(&folder, trail, "", u64::MAX)).map_err(failed)?;
     let audit = Audit { folder: folder.clone(), state: Mutex::default(), changed: Condvar::new() };
     if AUDIT.set(audit).is_ok() {
@@ -157,7 +160,7 @@ impl Audit {
 fn append(folder: &Path, trail: Trail, mut lines: &str, bytes_max: u64) -> io::Result<()> {
     let (path, older) = paths(folder, trail);
     loop {
-        let mut file = File::options().append(true).create(true).mode(0o600).open(&path)?;
+        let mut file = private::options().append(true).create(true).open(&path)?;
         let size = file.metadata()?.len();
         let room = usize::try_from(bytes_max.saturating_sub(size)).unwrap_or(usize::MAX);
         let fits = lines[..lines.floor_char_boundary(room)].rfind('\n').map_or(0, |at| at + 1);

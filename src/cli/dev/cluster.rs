@@ -87,7 +87,9 @@ impl DevCluster {
                 (std::env::temp_dir().join(format!("gtstore-dev-{:016x}", number >> 64)), true)
             }
         };
-        std::fs::create_dir_all(&dir)
+        gtstore_net::private::directory()
+            .recursive(true)
+            .create(&dir)
             .map_err(|error| failed(&format!("cannot make {}", dir.display()), error))?;
         let dir =
             dir.canonicalize().map_err(|error| failed(&format!("cannot use {}", dir.display()), error))?;

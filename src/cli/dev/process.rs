@@ -2,8 +2,9 @@
 
 use crate::child::{self, signal};
 use crate::exit::{Exit, Failure};
+use gtstore_net::private;
 use rustix::process::Signal;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus, Stdio};
@@ -59,7 +60,9 @@ impl Process {
     pub(super) fn start(&mut self, listen: &str, others: &[[&str; 2]]) -> Result<u32, Failure> {
         let failed =
             |error: std::io::Error| Failure::error(format!("cannot start {}: {error}", self.program));
-        let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(failed)?;
+        let log = private::options().create(true).append(true).open(&self.log).map_err(failed)?;
+        // A log may name keys, and an earlier release has left it readable. Some file systems have no modes to change.
+        let _ = private::restrict(&self.log);
         self.log_start = log.metadata().map_err(failed)?.len();
         let mut child = child::command(&self.executable, self.program)
             .args(&self.args)

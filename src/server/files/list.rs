@@ -4,7 +4,7 @@
 //! separate thread. The log thread would wait on a full disk, whereas a change of the access list must then be refused.
 
 use gtstore_access::AccessList;
-use gtstore_net::whole_file;
+use gtstore_net::{private, whole_file};
 use gtstore_protocol::limits::MANAGER_BODY_BYTES_MAX;
 use mio::Waker;
 use std::io::{self, ErrorKind};
@@ -13,11 +13,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{Builder, JoinHandle};
 
-const NAME: &str = "access";
+pub(super) const NAME: &str = "access";
 /// The size limit for reading the file. An access list fits into one message from the manager, so a valid file is far
 /// smaller.
 const FILE_BYTES_MAX: usize = 2 * MANAGER_BODY_BYTES_MAX;
-const FILE_MODE: u32 = 0o600;
 
 /// The file, and the write in progress.
 #[derive(Debug)]
@@ -93,5 +92,5 @@ impl Drop for ListFile {
 }
 
 fn replace(dir: &Path, bytes: &[u8]) -> io::Result<()> {
-    whole_file::replace(&dir.join(NAME), bytes, FILE_MODE)
+    whole_file::replace(&dir.join(NAME), bytes, private::FILE_MODE)
 }

@@ -20,8 +20,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-const SPARE_FILE: &str = "spare";
-const START_SPARE_FILE: &str = "spare-start";
+pub(super) const SPARE_FILE: &str = "spare";
+pub(super) const START_SPARE_FILE: &str = "spare-start";
 /// The spare file, which sets space aside for when the disk is full, is the data size divided by this number. It thus
 /// fits into a small quota and costs an empty node little.
 const SPARE_PART: u64 = 4;

@@ -6,6 +6,7 @@
 
 mod list;
 mod meter;
+mod modes;
 mod spare;
 mod write_back;
 
@@ -18,19 +19,20 @@ use crate::limits::SEGMENT_ROOM_BYTES;
 use bytes::Bytes;
 use gtstore_engine::{FileName, Storage, SyncPlan};
 use gtstore_net::platform::Platform;
+use gtstore_net::private;
 use meter::Meter;
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
 use std::num::NonZeroU64;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const LOCK_FILE: &str = "lock";
+/// The file in which a node keeps the managers' addresses.
+pub(crate) const MANAGERS_FILE: &str = "managers";
 /// The name prefix of the subdirectories into which [`Files::put_by`] moves a copied node's data.
 const COPIED: &str = "copied-";
-/// Only the owner may access stored data.
-const DIRECTORY_MODE: u32 = 0o700;
 /// The largest unit of the page cache: a huge page, aligned to its size.
 const CACHED_PIECE_BYTES_MAX: u64 = 2 << 20;
 
@@ -64,7 +66,7 @@ pub fn make_directory(path: &Path) -> io::Result<()> {
     };
     let missing: Vec<&Path> =
         path.ancestors().take_while(|part| !part.as_os_str().is_empty() && !part.exists()).collect();
-    DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)?;
+    private::directory().recursive(true).create(path)?;
     let synced = missing.iter().copied().map(above).try_for_each(|directory| match File::open(&directory) {
         // A directory that may be written but not read can be synced only with its whole file system.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
@@ -122,9 +124,7 @@ struct Appended {
 
 impl Appended {
     fn open(name: FileName, path: &Path) -> io::Result<Self> {
-        // A manager's decree file holds password hashes, so only the owner may read it.
-        let mode = if name == FileName::DecreeDraft { 0o600 } else { 0o666 };
-        let file = OpenOptions::new().write(true).create(true).truncate(false).mode(mode).open(path)?;
+        let file = private::options().write(true).create(true).truncate(false).open(path)?;
         let length = file.metadata()?.len();
         Ok(Self { name, file: Arc::new(file), end: length, length, makes_room: true, dirty: false })
     }
@@ -168,7 +168,7 @@ impl Drop for Appended {
 }
 
 impl Files {
-    /// Opens a data directory, making it if need be, and locks it.
+    /// Opens a data directory, making it if need be, locks it, and makes its files private.
     ///
     /// # Errors
     /// A message with the problem and its remedy.
@@ -182,7 +182,7 @@ impl Files {
         let (directory, shared_directory) = (open()?, open()?);
         // systemd-tmpfiles spares a locked directory when it removes old files below /tmp.
         let _ = directory.try_lock_shared();
-        let lock = OpenOptions::new()
+        let lock = private::options()
             .create(true)
             .truncate(false)
             .write(true)
@@ -199,6 +199,7 @@ impl Files {
             }
             Err(TryLockError::Error(error)) => return Err(failed("lock", error)),
         }
+        modes::restrict(path);
         let (path, appended, trash) = (path.to_owned(), Vec::new(), Trash::default());
         Ok(Self { path, directory, shared_directory, meter: None, appended, trash, lock: Arc::new(lock) })
     }
@@ -255,7 +256,7 @@ impl Files {
     /// Makes the next start doubt all unsynced writes. The kernel will not report the failure again.
     fn record_failed_sync(&mut self) -> io::Result<()> {
         let mark = self.path_of(FileName::SyncFailed);
-        self.with_room(|| File::create(&mark).map(drop))
+        self.with_room(|| private::options().write(true).create(true).truncate(true).open(&mark).map(drop))
     }
 
     /// Moves all data files into a new subdirectory and returns its path.
@@ -267,7 +268,7 @@ impl Files {
         files.sort_by_key(moved_last);
         let mut places = (1..).map(|number| self.path.join(format!("{COPIED}{number}")));
         let place = places.find(|place| !place.exists()).unwrap_or_default();
-        DirBuilder::new().mode(DIRECTORY_MODE).create(&place)?;
+        private::directory().create(&place)?;
         for file in files {
             fs::rename(self.path_of(file), place.join(file.to_text()))?;
         }
@@ -667,7 +668,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let path = temp.path().join("node");
         let files = Files::open(&path).unwrap();
-        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, DIRECTORY_MODE);
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o700);
         let error = Files::open(&path).unwrap_err();
         assert!(error.contains("in use by another process"), "{error}");
         assert!(File::open(&path).unwrap().try_lock().is_err(), "systemd-tmpfiles would clean it");

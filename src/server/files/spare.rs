@@ -4,6 +4,7 @@
 //! allocated in advance is the only reserve that holds on all of them.
 
 use gtstore_net::platform::Platform;
+use gtstore_net::private;
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -47,7 +48,7 @@ impl Spare {
     }
 
     fn allocate(&mut self, bytes: u64) -> io::Result<()> {
-        let file = OpenOptions::new().write(true).create(true).truncate(false).open(&self.path)?;
+        let file = private::options().write(true).create(true).truncate(false).open(&self.path)?;
         let step = (bytes / STEPS).max(STEP_BYTES_MIN);
         while self.bytes < bytes {
             let more = step.min(bytes - self.bytes);

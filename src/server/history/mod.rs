@@ -18,6 +18,9 @@ use gtstore_protocol::wire::frame::Frame;
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 
+/// The history's directory in the data directory.
+pub(crate) const DIRECTORY: &str = "history";
+
 thread_local! {
     /// The users' cluster changes that were audited in this turn. They are kept in a thread-local because the audit is
     /// called through a plain function, which has no access to the server.
@@ -48,7 +51,7 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) fn new(data_dir: &Path) -> Self {
-        Self { directory: data_dir.join("history"), addr: String::new(), native_requests: 0, running: None }
+        Self { directory: data_dir.join(DIRECTORY), addr: String::new(), native_requests: 0, running: None }
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {

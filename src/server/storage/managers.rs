@@ -3,15 +3,14 @@
 //! They are stored once a manager has admitted the node, so that a mistyped address does not replace a good one.
 
 use crate::args::check_addr;
-use gtstore_net::whole_file;
+use crate::files::MANAGERS_FILE;
+use gtstore_net::{private, whole_file};
 use gtstore_protocol::ring::Table;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
 
 const DEFAULT: &str = "127.0.0.1:7400";
-const NAME: &str = "managers";
-const MODE: u32 = 0o644;
 /// The size limit for reading the file, which is far more than any list of addresses takes.
 const BYTES_MAX: usize = 64 << 10;
 
@@ -30,8 +29,8 @@ impl Managers {
     /// Chooses the managers to dial. Addresses `named` by the option or the environment take precedence. Without any,
     /// both the remembered addresses and the invitation's are used, because either may be out of date.
     pub(super) fn choose(dir: &Path, named: &[String], invited: &[String]) -> Self {
-        let remembered = read(&dir.join(NAME)).unwrap_or_else(|why| {
-            log::warn!("{} is ignored: {why}", dir.join(NAME).display());
+        let remembered = read(&dir.join(MANAGERS_FILE)).unwrap_or_else(|why| {
+            log::warn!("{} is ignored: {why}", dir.join(MANAGERS_FILE).display());
             Vec::new()
         });
         let mut addrs = named.to_vec();
@@ -60,11 +59,12 @@ impl Managers {
         if std::mem::replace(&mut self.is_stored, true) {
             return;
         }
-        let (path, text) = (self.dir.join(NAME), self.addrs.join("\n") + "\n");
+        let (path, text) = (self.dir.join(MANAGERS_FILE), self.addrs.join("\n") + "\n");
         let write = move || {
-            whole_file::replace(&path, text.as_bytes(), MODE).unwrap_or_else(|error| warn_unstored(&error));
+            whole_file::replace(&path, text.as_bytes(), private::FILE_MODE)
+                .unwrap_or_else(|error| warn_unstored(&error));
         };
-        let writer = std::thread::Builder::new().name(NAME.to_owned()).spawn(write);
+        let writer = std::thread::Builder::new().name("managers".to_owned()).spawn(write);
         self.writer = writer.inspect_err(warn_unstored).ok();
     }
 }
@@ -103,7 +103,7 @@ mod tests {
         assert_eq!(choose("", "").addrs, ["a:1", "b:2"]);
         choose("c:3", "").remember();
         assert_eq!(choose("", "a:1,c:3").addrs, ["c:3", "a:1"]);
-        std::fs::write(dir.path().join(NAME), b"\xff").unwrap();
+        std::fs::write(dir.path().join(MANAGERS_FILE), b"\xff").unwrap();
         assert_eq!(choose("", "").addrs, [DEFAULT]);
     }
 }

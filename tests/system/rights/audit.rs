@@ -41,6 +41,9 @@ fn the_audit_names_who_changed_who_was_refused_and_who_touched_a_chosen_keyspace
     let node = &mut closed.cluster.nodes[0];
     node.process().signal("TERM");
     assert!(node.process().wait().success());
+    for entry in std::fs::read_dir(&node.dir).unwrap().map(Result::unwrap) {
+        assert_eq!(entry.metadata().unwrap().permissions().mode() & 0o077, 0, "{entry:?} is not private");
+    }
     let lines = |trail: &str| -> Vec<Value> {
         let path = node.dir.join(format!("audit/{trail}.jsonl"));
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
