@@ -360,6 +360,9 @@ pub(crate) const REVOKED_SHOWN_MS: u64 = 5000;
 pub(crate) const PASSWORD_CHECKS_MAX: usize = 64;
 /// The most queued password checks from one host, so that a host that guesses passwords leaves room for the others.
 pub(crate) const PASSWORD_CHECKS_PER_HOST_MAX: usize = 8;
+/// Most right passwords that are remembered, one for each user at each host. They take about 1 MiB. A forgotten one
+/// needs the slow check again.
+pub(crate) const REMEMBERED_PASSWORDS_MAX: usize = 4096;
 /// Most hosts that are remembered for a wrong password. Each login searches them. A forgotten one is checked at the
 /// usual priority again.
 pub(crate) const MISTAKEN_HOSTS_MAX: usize = 256;

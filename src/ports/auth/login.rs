@@ -1,8 +1,8 @@
 //! Logins: turns a Hello, an `Authorization` header or a Redis AUTH into the caller of a session.
 //!
 //! ```text
-//! hello, http, redis --> prove ---a password--> a checker --> take_checked --> settle
-//!                          '-------------anything else--------------------------^
+//! hello, http, redis --> prove -a new password-> a checker --> take_checked --> settle
+//!                          '-------------anything else---------------------------^
 //! ```
 
 use super::passwords::Check;
@@ -10,7 +10,7 @@ use super::ticket_text::ticket_in;
 use super::tickets::Redeemed;
 use super::{Authenticator, Checker, Context, Kind, Output, Session, Waiting};
 use gtstore_access::audit::Entry;
-use gtstore_access::{Digest, Evidence, Principal, Refusal, Shown, login_of};
+use gtstore_access::{Digest, Evidence, Principal, Refusal, Shown, User, login_of};
 use gtstore_protocol::http::Header;
 use gtstore_protocol::limits::MEMBERS_MAX;
 use gtstore_protocol::mutant::Mutant;
@@ -130,6 +130,11 @@ impl Authenticator {
             }
             Some(Login::Password { user: name, password }) => {
                 let (host, user) = (host(session.evidence.line.peer), self.gate.list().user(&name).cloned());
+                if let Some(user) = &user
+                    && self.remembered.confirms(cx.now.mono, host, user, &password)
+                {
+                    return self.settle(cx, conn, password_of(user), Some(&name));
+                }
                 let check = Check { host, name, user, password, conns: vec![conn] };
                 for conn in self.passwords.submit(cx, check) {
                     self.settle(cx, conn, Shown::Refused(Refusal::Busy), None);
@@ -142,11 +147,21 @@ impl Authenticator {
 
     /// Decides on the logins that waited for the password that this checker has finished.
     pub(super) fn take_checked(&mut self, cx: &mut Context<'_>, by: Checker, is_right: bool) {
-        let Some(Check { conns, user, .. }) = self.passwords.finish(cx, by, is_right) else { return };
+        let Some(Check { conns, user, host, password, .. }) = self.passwords.finish(cx, by, is_right) else {
+            return;
+        };
         let is_right = is_right || self.options.planted.is(Mutant::TrustAnyPassword);
-        let proved = user.as_ref().filter(|_| is_right).and_then(|user| Some((user.id, user.password?)));
-        let shown =
-            proved.map_or(Shown::Refused(Refusal::WrongLogin), |(user, hash)| Shown::Password { user, hash });
+        let shown = match user.as_deref() {
+            Some(user) if is_right => {
+                self.remembered.note_right(cx.now.mono, host, user, &password);
+                password_of(user)
+            }
+            Some(user) => {
+                self.remembered.note_wrong(host, user);
+                Shown::Refused(Refusal::WrongLogin)
+            }
+            None => Shown::Refused(Refusal::WrongLogin),
+        };
         // An unknown name is not audited: it may be a password in the wrong field.
         let name = user.as_ref().map(|user| user.name.as_str());
         conns.into_iter().for_each(|conn| self.settle(cx, conn, shown.clone(), name));
@@ -221,6 +236,11 @@ impl Authenticator {
             }
         }
     }
+}
+
+/// The login of a client that has given this user's password.
+fn password_of(user: &User) -> Shown {
+    user.password.map_or(Shown::Refused(Refusal::WrongLogin), |hash| Shown::Password { user: user.id, hash })
 }
 
 /// The login of `Basic` (RFC 7617) or `Bearer` (RFC 6750).

@@ -14,6 +14,7 @@
 //! | `frames` | the requests of native clients |
 //! | `native` | the rights that each native request needs |
 //! | `passwords` | the queue of passwords |
+//! | `remembered` | the passwords that need no second slow check |
 //! | `ticket_search` | the requests that wait for a ticket of another server |
 //! | `ticket_text` | a ticket's text, and the login that is encrypted with it |
 //! | `tickets` | the web console's logins, which outlast a connection |
@@ -23,6 +24,7 @@ mod io;
 mod login;
 pub(crate) mod native;
 mod passwords;
+mod remembered;
 #[cfg(test)]
 mod tests;
 mod ticket_search;
@@ -46,6 +48,7 @@ use gtstore_protocol::transport::{AuthEvent, NetEvent, RedisEvent};
 use gtstore_protocol::types::{ConnId, Instant, NodeId, WallMs};
 use gtstore_protocol::wire::activity::TicketId;
 use passwords::Passwords;
+use remembered::Remembered;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -56,6 +59,7 @@ use tickets::Tickets;
 pub struct Authenticator {
     pub(crate) options: Options,
     passwords: Passwords,
+    remembered: Remembered,
     tickets: Tickets,
     searches: Searches,
     /// The web console's login tickets that the gateway must still send to the other servers, or fetch from them.
@@ -122,6 +126,7 @@ impl Authenticator {
         Self {
             options,
             passwords: Passwords::default(),
+            remembered: Remembered::new(options.planted),
             tickets: Tickets::default(),
             searches: Searches::default(),
             errands: Vec::new(),

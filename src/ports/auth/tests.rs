@@ -168,6 +168,45 @@ fn a_hello_is_admitted_only_after_its_password_is_checked() {
 }
 
 #[test]
+fn a_right_password_is_checked_once_for_all_ports_and_a_wrong_one_each_time() {
+    let (mut bench, addr) = (Bench::new(), ([192, 0, 2, 1], 1).into());
+    for text in ["right", "wrong", "wrong"] {
+        bench.hello(CLIENT, Some(password(text)));
+        bench.check();
+    }
+    bench.hello(CLIENT, Some(password("right")));
+    assert!(matches!(bench.out[..], [Output::Admit(CONN)]));
+
+    bench.auth.sessions.clear();
+    assert_eq!((bench.screen(asked(RIGHT)).len(), bench.user().as_deref()), (1, Some("ann")));
+
+    bench.screen(vec![NetEvent::Redis {
+        conn: CONN,
+        event: RedisEvent::Accepted { peer: addr, local: addr },
+    }]);
+    bench.with(|auth, cx| auth.log_in(cx, CONN, Some(password("right"))));
+    assert!(matches!(bench.out[..], [Output::Admit(CONN), Output::LoggedIn { answer: Ok(_), .. }]));
+}
+
+#[test]
+fn after_a_change_of_the_password_the_old_one_fails_and_the_new_one_is_remembered() {
+    let mut bench = Bench::new();
+    bench.hello(CLIENT, Some(password("right")));
+    bench.check();
+    let mut list = bench.auth.gate.list().clone();
+    Arc::make_mut(list.users.last_mut().unwrap()).password =
+        PasswordHash::new(&Secret::new("new"), 2, (8, 1));
+    bench.with(|auth, cx| auth.set_list(cx, Arc::new(list)));
+    for (text, user) in [("right", None), ("new", Some("ann")), ("right", None)] {
+        bench.hello(CLIENT, Some(password(text)));
+        bench.check();
+        assert_eq!(bench.user().as_deref(), user);
+    }
+    bench.hello(CLIENT, Some(password("new")));
+    assert!(matches!(bench.out[..], [Output::Admit(CONN)]));
+}
+
+#[test]
 fn a_hello_with_a_wrong_password_is_turned_away() {
     let mut bench = Bench::new();
     bench.hello(CLIENT, Some(password("wrong")));
@@ -354,11 +393,10 @@ fn a_password_that_is_changed_back_revives_no_ticket_at_a_server_that_has_not_ch
     Arc::make_mut(list.users.last_mut().unwrap()).password =
         PasswordHash::new(&Secret::new("right"), 2, (8, 1));
     bench.with(|auth, cx| auth.set_list(cx, Arc::new(list)));
-    for (header, user) in [(header.as_str(), None), (RIGHT, Some("ann"))] {
-        bench.screen(asked(header));
-        bench.check();
-        assert_eq!(bench.user().as_deref(), user);
-    }
+    bench.screen(asked(&header));
+    bench.check();
+    assert_eq!(bench.user(), None);
+    assert!(bench.takes(RIGHT) && !bench.takes(&header));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The bugs that can be planted in bounds, the Redis port, erasures, backups, watches and mirrors.
+//! The bugs that can be planted in bounds, the Redis port, erasures, backups, watches, mirrors and quick logins.
 
 macro_rules! with_feature_bugs {
     ($($earlier:tt)*) => { mutants! {
@@ -343,5 +343,9 @@ macro_rules! with_feature_bugs {
         FollowLostSource,
         /// A mirror deletes most keys of its copy although its source may have lost them without a record.
         DeleteMostOfCopy,
+        /// A password that was right a moment ago still logs in after the user has got another.
+        RememberOldPassword,
+        /// Every guess is compared with the remembered password, so that guessing costs no slow checks.
+        AnswerEveryGuess,
     } };
 }
