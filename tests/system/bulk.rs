@@ -117,3 +117,16 @@ fn an_import_loses_no_key_to_the_death_of_any_node() {
         cluster.settle();
     }
 }
+
+#[test]
+fn the_later_of_two_puts_of_a_key_in_one_batch_wins() {
+    let cluster = Cluster::new(1, 1);
+    cluster.create_strong("strong", Durability::Os);
+    let mut store = cluster.store_in("strong", 0);
+    // A short put joins a bundle, which is sent after a long put that goes alone.
+    let long = "x".repeat(500_000);
+    let pairs = [("a", "old"), ("b", "only"), ("a", &long)];
+    let _ = store.get("table");
+    assert!(store.loading(|store| store.put_many(pairs)).iter().all(Result::is_ok));
+    assert!(store.get("a").unwrap().value().unwrap() == &long);
+}

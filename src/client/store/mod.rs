@@ -38,11 +38,12 @@ use gtstore_protocol::limits::REQUEST_TTL_MS;
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
 use gtstore_protocol::machine::Machine;
 use gtstore_protocol::ring::Table;
+use gtstore_protocol::ring::tag_of;
 use gtstore_protocol::types::{ClientId, Epoch, Key, Now};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ContactInfo, v1};
 use gtstore_protocol::wire::decode_table;
 use gtstore_protocol::wire::hello::Login;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -271,8 +272,8 @@ impl Store {
         self.many(keys, |store, key| Call::Get { item: store.item(key, r) }, entry)
     }
 
-    /// Writes many key-value pairs, pipelined. The results are in the order of the pairs. Two writes of the
-    /// same key in one batch may be applied in either order.
+    /// Writes many key-value pairs, pipelined. The results are in the order of the pairs. A key's second write
+    /// is sent only once its first has ended, so the later value wins.
     pub fn put_many<K: AsRef<[u8]>, V: IntoValue>(
         &mut self,
         pairs: impl IntoIterator<Item = (K, V)>,
@@ -283,7 +284,16 @@ impl Store {
             value: value.into_value(),
             context: None,
         };
-        self.many(pairs, call, written)
+        let mut pairs = pairs.into_iter().peekable();
+        let mut results = Vec::new();
+        while pairs.peek().is_some() {
+            // Two keys with the same hash only cost a wait.
+            let mut hashes = HashSet::new();
+            let distinct =
+                std::iter::from_fn(|| pairs.next_if(|(key, _)| hashes.insert(tag_of(key.as_ref()))));
+            results.extend(self.many(distinct, call, written));
+        }
+        results
     }
 
     /// Waits for calls still in flight, then closes all connections.
