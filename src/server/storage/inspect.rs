@@ -20,7 +20,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Exit code when the directory is damaged or cannot be inspected.
+/// Exit code when the directory is damaged or cannot be inspected, or when a dump lacks some values.
 const EXIT_DAMAGED: u8 = 1;
 
 /// What to do with a data directory instead of running a node on it.
@@ -252,7 +252,7 @@ fn print_values(mut files: Files, name: &str) -> Result<bool, String> {
             "{NAME}: left out {collections} Redis collections; only `gtstore export` reads those"
         ));
     }
-    Ok(is_whole(&found) && has_all_pages)
+    Ok(is_whole(&found) && has_all_pages && collections == 0)
 }
 
 /// Prints any damage. Returns true if there is none.

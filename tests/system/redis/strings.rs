@@ -94,7 +94,7 @@ fn check_files(write: fn(&mut Client, &str) -> String) {
     assert!(run(&["get", "key", "-k", "redis-1"]).contains(&text));
 
     cluster.kill_all();
-    let has_string = |dir| {
+    let has_string = |dir: &std::path::Path| {
         let dump =
             Command::new(STORAGE).arg("--dump").arg(dir).args(["--keyspace", "redis-0"]).output().unwrap();
         dump.status.success() && String::from_utf8_lossy(&dump.stdout).contains(&text)
@@ -103,6 +103,11 @@ fn check_files(write: fn(&mut Client, &str) -> String) {
     cluster.start_all();
     cluster.settle();
     assert!(cluster.store_in("redis-0", 1).get("key").unwrap().value().unwrap() == &text);
+
+    // A dump cannot hold a collection, so it must not call itself whole.
+    assert_eq!(Client::of(&mut cluster.nodes[0]).ask("SADD tags red"), "1");
+    cluster.kill_all();
+    assert!(!cluster.nodes.iter().all(|node| has_string(&node.dir)));
 }
 
 #[test]
