@@ -3,7 +3,7 @@
 # Needs root, iproute2, nftables and Python 3.11. bench/README.md has the method.
 #
 #   bench/failover.sh [compare] [--rounds 2] [--faults kill,hang,dead,outage,cut] [--peer valkey-server]
-#                               [--durability os] [--rtt-ms 2]
+#                               [--durability sync] [--rtt-ms 2]
 #   bench/failover.sh libraries [--libraries sidekiq,celery] [--durabilities os,sync] [--count 15]
 #                               [--faults kill,hang,dead,outage] [--rtt-ms 2]
 #   bench/failover.sh orderly   [--jobs 1000000] [--restarts 6]

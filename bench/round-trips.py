@@ -82,7 +82,9 @@ def cluster(programs: str, network: Network) -> Iterator[list[str]]:
         for number, address in enumerate(addresses):
             port = reserve_port()
             places = ["--listen", f"127.0.0.1:{port}", "--advertise", f"127.0.0.1:{network.front(port)}"]
-            start("gtstore-storage", f"node{number}", "--manager", manager, "--redis", address, *places)
+            # The time of a sync varies, and would blur the count of round trips.
+            redis = ["--redis", address, "--redis-durability", "os"]
+            start("gtstore-storage", f"node{number}", "--manager", manager, *redis, *places)
         yield addresses
 
 

@@ -154,11 +154,10 @@ add_managers() {
   echo "$mode: the cluster has $managers managers"
 }
 
-# The table then has a field of level 12, which the old clients must not be sent.
-return_lost_pops() {
-  gtstore keyspace set redis-0 --lost-pops return >/dev/null
+check_database() {
+  gtstore keyspace list -o plain | grep -q '^redis-0.*sync' || fail "the finish has not changed redis-0 to sync"
   "$old/gtstore" keyspace list >"$dir/check" 2>&1 || fail "the old program cannot read the table: $(cat "$dir/check")"
-  echo "$mode: redis-0 returns lost pops"
+  echo "$mode: redis-0 has the durability sync"
 }
 
 expect_refusal() {
@@ -189,7 +188,7 @@ for mode in ${modes//,/ }; do
   begin_step "the finish"
   gtstore cluster upgrade --finish -o json >"$dir/finished"
   echo "$mode: finished at level $(field level <"$dir/finished")"
-  return_lost_pops
+  check_database
   [ "$managers" = 1 ] || add_managers
   next_step >/dev/null
   [ "$(field raised <"$dir/finished")" = False ] || expect_refusal

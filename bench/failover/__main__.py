@@ -56,7 +56,7 @@ def parse(words: list[str]) -> argparse.Namespace:
         parser.add_argument("--rounds", type=positive, default=2)
         parser.add_argument("--faults", type=some_of(KINDS), default=KINDS)
         parser.add_argument("--peer", default="valkey-server")
-        parser.add_argument("--durability", choices=DURABILITIES, default="os")
+        parser.add_argument("--durability", choices=DURABILITIES, default="sync")
     else:
         parser.add_argument("--libraries", type=some_of(libraries.NAMES), default=["sidekiq", "celery"])
         parser.add_argument("--durabilities", type=some_of(DURABILITIES), default=DURABILITIES)

@@ -84,7 +84,7 @@ class Trial:
 
 
 def run(options: Namespace, directory: Path) -> bool:
-    store = GTStore(Network(directory, rtt_ms=0), directory / "gtstore", "os")
+    store = GTStore(Network(directory, rtt_ms=0), directory / "gtstore", "sync")
     trial = Trial(store)
     began = time.monotonic()
     producers, workers = Crew(*(producer.step for producer in trial.producers)), trial.start_workers()

@@ -157,7 +157,9 @@ class GTStore(Store):
         spawn("gtstore-manager", "manager", "--listen", self.manager)
         for port in self.ports:
             addresses = ["--listen", f"127.0.0.1:{reserve_port()}", "--redis", f"127.0.0.1:{port}"]
-            self.nodes.append(spawn("gtstore-storage", f"node-{port}", "--manager", self.manager, *addresses))
+            # Like the baseline, the nodes do not wait for the disk unless the settings ask for it.
+            options = [*addresses, "--redis-durability", "os"]
+            self.nodes.append(spawn("gtstore-storage", f"node-{port}", "--manager", self.manager, *options))
         self.await_start(lambda connection: connection.ask("SET", "ready", "1") == "OK")
         for option, value in zip(self.settings[::2], self.settings[1::2], strict=True):
             self.set_keyspace(option, value)

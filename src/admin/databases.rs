@@ -1,14 +1,19 @@
 //! The Redis databases, for `status`, plans and the web console: each one's master and copies, and where it moves.
+//! An import also asks here for the settings of a database that it creates.
 //!
 //! Only the nodes know which owner leads, since they choose it without the manager. So the master is the node that most
 //! of them name.
 
+use super::directory;
+use super::exchange::Broadcast;
 use super::finding::names;
 use super::json::object;
+use super::procedure::{Contact, Step, broadcast};
 use super::service::Side;
-use super::survey::Survey;
-use gtstore_protocol::ring::Table;
+use super::survey::{REPLY_TIMEOUT_MS, Survey};
+use gtstore_protocol::ring::{DatabaseOptions, Level, Table};
 use gtstore_protocol::types::{Epoch, KeyspaceId, NodeId, SectorId};
+use gtstore_protocol::wire::operator::{OperatorReply, OperatorRequest};
 use gtstore_protocol::wire::{DatabaseMove, DatabasePlan};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
@@ -153,4 +158,24 @@ fn sentence(name: &str, DatabaseMove { from, to, master, .. }: &DatabaseMove) ->
         (_, None) => String::new(),
     };
     format!("The database {name} {copies}{master}.")
+}
+
+/// Asks the nodes for their options for new databases. The result is `None` unless all that answer agree.
+pub fn options(contact: &Contact) -> Step<Option<DatabaseOptions>> {
+    if contact.table.as_ref().is_none_or(|table| table.level < Level::THIRTEEN) {
+        return Step::Done(None);
+    }
+    let up = directory::nodes(&contact.status).into_iter().filter(|node| !node.is_down);
+    let asked = Broadcast {
+        cluster: contact.status.cluster_id,
+        servers: up.map(|node| node.at).collect(),
+        request: OperatorRequest::DatabaseOptions,
+        timeout_ms: REPLY_TIMEOUT_MS,
+    };
+    broadcast(asked).map(|replies| {
+        let mut options = replies.into_iter().filter_map(|reply| {
+            if let Ok(OperatorReply::DatabaseOptions(options)) = reply { Some(options) } else { None }
+        });
+        options.next().filter(|first| options.all(|other| other == *first))
+    })
 }

@@ -71,7 +71,8 @@ pub fn release_in(reply: Result<OperatorReply, NoReply>) -> Result<Release, NoRe
             OperatorReply::Audit(_)
             | OperatorReply::Diagnostics(_)
             | OperatorReply::RoundTrips(_)
-            | OperatorReply::Survivor(_),
+            | OperatorReply::Survivor(_)
+            | OperatorReply::DatabaseOptions(_),
         ) => Err(NoReply::unexpected()),
         // The server is too old to be asked for its release. Of such servers, only those at cluster level 9 announce
         // the `LIMITS` capability, so that bit identifies their release.

@@ -1,12 +1,17 @@
 //! The backups that a directory holds for each cluster, and which of them pruning must keep.
 //!
 //! A backup never replaces one of another cluster, because a new cluster at a lost cluster's address is empty. A
-//! partial backup never replaces the last backup that has the data it lacks.
+//! partial backup never replaces the last backup that has the data it lacks. Nor do the backups of a cluster that has
+//! lost most of its keys replace the last one from before, unless the operator says that those keys were meant to go.
 
 use crate::{Head, SavedKeyspace, Tail};
+use gtstore_protocol::ring::WhenFull;
 use gtstore_protocol::types::ClusterId;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
+
+/// A cluster with fewer keys than this is never taken to have lost most of them, since a few deletes would halve it.
+const SHRUNK_KEYS_MIN: u64 = 100;
 
 /// A backup file whose header can be read.
 #[derive(Clone, Debug)]
@@ -22,6 +27,16 @@ pub struct Listed {
 pub struct History {
     pub cluster: ClusterId,
     pub runs: Vec<Listed>,
+}
+
+impl Listed {
+    /// The number of keys in the keyspaces that do not evict; `None` if the backup is partial or damaged.
+    fn lasting_keys(&self) -> Option<u64> {
+        let tail = self.tail.as_ref().filter(|tail| tail.gaps.is_none())?;
+        let lasting =
+            tail.totals.iter().filter(|(id, _)| self.head.limits_of(*id).when_full == WhenFull::Refuse);
+        Some(lasting.fold(0, |keys, (_, totals)| keys.saturating_add(totals.keys)))
+    }
 }
 
 impl History {
@@ -55,6 +70,18 @@ impl History {
         self.last(|head, _| head.logins.is_some())
     }
 
+    /// The latest complete backup that has over twice as many keys as each later one, if there is a later one.
+    #[must_use]
+    pub fn last_before_shrinking(&self) -> Option<&Listed> {
+        let mut counted = self.runs.iter().rev().filter_map(|run| Some((run, run.lasting_keys()?)));
+        let (_, mut later_max) = counted.next()?;
+        counted.find_map(|(run, keys)| {
+            let has_shrunk = keys >= SHRUNK_KEYS_MIN && keys > later_max.saturating_mul(2);
+            later_max = later_max.max(keys);
+            has_shrunk.then_some(run)
+        })
+    }
+
     /// The numbers of the backups to keep: the latest `count`, the latest complete one, and for anything that one of
     /// the latest `count` lacks, the latest backup that has it.
     #[must_use]
@@ -81,7 +108,7 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Gaps;
+    use crate::{Gaps, Totals};
     use gtstore_protocol::ring::KeyspaceSettings;
     use gtstore_protocol::types::{KeyspaceId, WallMs};
 
@@ -108,6 +135,7 @@ mod tests {
                 together: None,
                 returning: None,
                 leased: None,
+                level: None,
             };
             let gaps = Some(gaps).filter(|gaps| *gaps != Gaps::default());
             Listed { number, head, tail: Some(Tail { gaps, ..Tail::default() }) }
@@ -130,6 +158,24 @@ mod tests {
         assert_eq!(kept("1ab 1ab 1aB 1aB 1aB", 2), [2, 4, 5]);
         assert_eq!(kept("1ab 1Ab 1Ab 1aB 1aB", 1), [1, 3, 5]);
         assert_eq!(kept("1Ab 1Ab 1Ab! 1Ab!", 1), [2, 4]);
+    }
+
+    #[test]
+    fn the_last_run_before_most_keys_vanished_is_found_until_half_of_them_are_back() {
+        let last_before = |counts: &[u64]| {
+            let mut history = histories(&vec!["1a"; counts.len()].join(" ")).remove(0);
+            for (run, &keys) in history.runs.iter_mut().zip(counts) {
+                let mut totals = Totals::default();
+                totals.keys = keys;
+                run.tail = Some(Tail { totals: vec![(run.head.keyspaces[0].id, totals)], ..Tail::default() });
+            }
+            history.last_before_shrinking().map(|run| run.number)
+        };
+        assert_eq!(last_before(&[900, 1000, 0, 3, 499]), Some(2));
+        assert_eq!(last_before(&[900, 1000, 0, 3, 500]), None);
+        assert_eq!(last_before(&[1000, 600, 350, 200]), None);
+        assert_eq!(last_before(&[99, 0]), None);
+        assert_eq!(last_before(&[1000]), None);
     }
 
     #[test]

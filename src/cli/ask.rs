@@ -11,7 +11,7 @@ use gtstore_admin::survey::{self, Question, REPLY_TIMEOUT_MS, Replies, RollCall,
 use gtstore_client::store::unexpected;
 use gtstore_client::{Call, Outcome, Reason, Store, StoreOptions, Target};
 use gtstore_protocol::ring::{Keyspace, KeyspaceSettings, Table};
-use gtstore_protocol::types::{Health, KeyspaceId, NodeId};
+use gtstore_protocol::types::{Health, NodeId};
 use gtstore_protocol::wire::client::{ClientReply, ClientRequest, ClusterStatus, v1};
 
 pub(crate) fn ask_status(store: &mut Store) -> Result<ClusterStatus, Failure> {
@@ -77,24 +77,6 @@ pub(crate) fn settings_in(table: &Table, options: &StoreOptions) -> Result<Keysp
         return Err(Failure::usage(text));
     }
     Ok(*settings)
-}
-
-/// The settings that another cluster's keyspace gets in the cluster of `table`, where a mirror or a restore creates it
-/// as `name`. It gets as many replicas as `default` has. A keyspace that had more keeps its number, up to the number of
-/// owners of a sector.
-pub(crate) fn fitted(
-    id: KeyspaceId,
-    settings: KeyspaceSettings,
-    name: &str,
-    table: &Table,
-) -> KeyspaceSettings {
-    let KeyspaceSettings { n: had, conflict, durability, .. } = settings;
-    let n = if name == Keyspace::DEFAULT { table.usual_n() } else { had.max(table.usual_n()).min(table.n) };
-    match n {
-        _ if id.is_strong() => KeyspaceSettings::strong(n, durability),
-        _ if n == had => settings,
-        _ => KeyspaceSettings { conflict, durability, ..KeyspaceSettings::majority(n) },
-    }
 }
 
 /// The name of the keyspace that these options choose.

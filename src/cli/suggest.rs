@@ -15,7 +15,7 @@ pub(crate) fn keyspace(table: &Table, name: &str) -> Failure {
     if is_database(name) {
         let text = format!(
             "there is no keyspace {name:?}, because no Redis client has used that database\n\
-             To make it: gtstore keyspace create {name} --strong --durability os"
+             To make it: gtstore keyspace create {name} --strong"
         );
         return Failure::new(Exit::Usage, text);
     }

@@ -1,8 +1,8 @@
 //! The events that the loop in `turn` passes to the driver of a node or a manager.
 
 use gtstore_engine::DiskEvent;
+use gtstore_manager::io::Finish;
 use gtstore_ports::service::Question;
-use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::wire::activity::Ask;
 use gtstore_protocol::wire::frame::Frame;
@@ -19,8 +19,10 @@ pub(super) enum Event {
     Question(Question),
     /// A question about this server's activity.
     Activity((ConnId, RequestId), Box<Ask>),
-    /// An operator asks to finish an upgrade by raising the cluster to this level.
-    FinishUpgrade { conn: ConnId, request: RequestId, level: Level },
+    /// An operator asks to finish an upgrade.
+    FinishUpgrade { conn: ConnId, request: RequestId, finish: Finish },
+    /// An import asks for this node's options for new Redis databases.
+    DatabaseOptions { conn: ConnId, request: RequestId },
     /// An operator asks for the round-trip times to this node's peers.
     RoundTrips { conn: ConnId, request: RequestId },
     /// An accepted connection has completed its handshake.

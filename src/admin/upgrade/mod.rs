@@ -22,7 +22,7 @@ use serde_json::{Map, Value};
 pub struct Upgrade {
     pub rows: Vec<Row>,
     pub step: NextStep,
-    /// Warnings about the keyspaces that will suffer from the next restart.
+    /// Warnings about the keyspaces that the next restart will disturb, or that the finish will change.
     pub cautions: Vec<String>,
     /// The release to upgrade to, unless some server already runs a newer one.
     goal: Release,
@@ -41,7 +41,11 @@ impl Upgrade {
             row.unready = node_of(row.at.server).and_then(|node| unready(survey, node));
         }
         self.step = step_of(&self.rows, &self.goal, unsettled(&survey.group));
-        self.cautions = self.next().and(survey.table.as_ref()).map(cautions).unwrap_or_default();
+        self.cautions = match (&self.step, &survey.table) {
+            (NextStep::Restart(..), Some(table)) => cautions(table),
+            (NextStep::Finish(_), Some(table)) => Vec::from_iter(durability_note(table)),
+            (NextStep::Wait(_) | NextStep::Done, _) | (_, None) => Vec::new(),
+        };
         self
     }
 
@@ -120,6 +124,18 @@ fn unready(survey: &Survey, node: NodeId) -> Option<&'static str> {
     ]
     .into_iter()
     .find_map(|(holds, why)| holds.then_some(why))
+}
+
+/// Names the Redis databases whose durability the finish will change, if there are any.
+pub fn durability_note(table: &Table) -> Option<String> {
+    let names = Vec::from_iter(table.unsynced_by_default().map(|(_, name)| name));
+    (!names.is_empty()).then(|| {
+        format!(
+            "The finish changes the durability of {} from os to sync, so that a power cut loses no acknowledged write. \
+             Writes then wait for the disk. To decline, use 'gtstore cluster upgrade --finish --keep-durability'.",
+            names.join(", ")
+        )
+    })
 }
 
 /// A warning for each keyspace that loses keys or refuses requests while a node restarts.

@@ -13,7 +13,7 @@ use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::ClusterId;
 use gtstore_protocol::wire::client::{ClientReply, Objection};
 use gtstore_protocol::wire::hello::Server;
-use gtstore_protocol::wire::operator::{OperatorRequest, Release};
+use gtstore_protocol::wire::operator::{Kept, OperatorRequest, Release};
 use serde_json::{Map, Value};
 use std::fmt;
 
@@ -71,7 +71,12 @@ pub fn look(contact: Contact, surveying: Surveying) -> Step<Upgrade> {
 
 /// Has the acting manager raise the cluster level (feature version), if all servers support it. That cannot be undone,
 /// so a caller may name the level that its user expects. Otherwise it is the newest that the acting manager supports.
-pub fn finish(contact: Contact, wanted: Option<Level>) -> Step<Result<Finished, Unfinished>> {
+/// With `keeps_durability`, the databases that [`durability_note`](super::durability_note) names stay as they are.
+pub fn finish(
+    contact: Contact,
+    wanted: Option<Level>,
+    keeps_durability: bool,
+) -> Step<Result<Finished, Unfinished>> {
     ask_rows(&contact).then(move |rows| {
         let servers = rows.iter().map(|row| row.at.clone()).collect();
         let releases = || rows.iter().flat_map(|row| &row.release);
@@ -97,7 +102,7 @@ pub fn finish(contact: Contact, wanted: Option<Level>) -> Step<Result<Finished, 
             }
             // The cluster is at this level already, so the request changes nothing. It is sent anyway, so that the
             // manager checks that the caller has the right to finish an upgrade.
-            return raise(cluster, manager, finished);
+            return raise(cluster, manager, finished, None);
         }
         // Check that every manager supports the new level, because the acting manager does not know the other managers'
         // releases. Nodes need no check here: the acting manager refuses if one is unreachable or too old.
@@ -109,7 +114,12 @@ pub fn finish(contact: Contact, wanted: Option<Level>) -> Step<Result<Finished, 
             };
             return Step::Done(Err(Unfinished::Refused(why)));
         }
-        raise(cluster, manager, finished)
+        raise(
+            cluster,
+            manager,
+            finished,
+            (keeps_durability && level >= Level::THIRTEEN).then_some(Kept::Durability),
+        )
     })
 }
 
@@ -140,8 +150,13 @@ fn acting_manager(rows: &[Row]) -> Result<(Endpoint, Release), Unfinished> {
     Ok((at.clone(), release))
 }
 
-fn raise(cluster: ClusterId, manager: Endpoint, finished: Finished) -> Step<Result<Finished, Unfinished>> {
-    let request = OperatorRequest::FinishUpgrade(finished.level);
+fn raise(
+    cluster: ClusterId,
+    manager: Endpoint,
+    finished: Finished,
+    kept: Option<Kept>,
+) -> Step<Result<Finished, Unfinished>> {
+    let request = OperatorRequest::FinishUpgrade { level: finished.level, kept };
     let servers = vec![manager.clone()];
     broadcast::<ClientReply>(Broadcast { cluster, servers, request, timeout_ms: FINISH_UPGRADE_MS }).map(
         move |mut replies| match replies.pop().unwrap_or_else(|| Err(NoReply::unexpected())) {

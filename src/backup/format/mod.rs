@@ -17,7 +17,7 @@ use gtstore_protocol::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX, PREPARED_MAX, SECTORS_MAX,
     SIBLINGS_DECODED_MAX, STORED_VALUE_BYTES_MAX,
 };
-use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings, LostPops, Placement, Reads};
+use gtstore_protocol::ring::{KeyspaceLimits, KeyspaceSettings, Level, LostPops, Placement, Reads};
 use gtstore_protocol::types::{ClusterId, KeyspaceId, NodeId, SectorId, WallMs};
 use gtstore_protocol::wire::backup::CutId;
 use gtstore_protocol::wire::client::TransactionId;
@@ -72,8 +72,11 @@ pub struct Head {
     /// The keyspaces that returned lost pops. It may be `None` if there were none. If this is `Some`, so is `together`.
     /// Release 0.3.0 refuses a header with this field.
     pub returning: Option<Vec<KeyspaceId>>,
-    /// The keyspaces that had leased reads; `None` if there were none. If this is `Some`, so is `returning`.
+    /// The keyspaces that had leased reads; it may be `None` if there were none. If this is `Some`, so is `returning`.
     pub leased: Option<Vec<KeyspaceId>>,
+    /// The cluster's level, which tells the defaults of its settings. It is `None` below level 13, because release
+    /// 0.4.0 refuses a header with this field. If this is `Some`, so is `leased`.
+    pub level: Option<Level>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -124,7 +127,7 @@ structs! {
         id, base: NoneIsZero, cluster, at, sectors, keyspaces: List<KEYSPACES_MAX>,
         prepared: List<{ KEYSPACES_MAX * PREPARED_MAX }>, logins: Optional<Max<BLOCK_BYTES_MAX>>,
         limits: Trailing<List<KEYSPACES_MAX>>, together: Trailing<List<KEYSPACES_MAX>>,
-        returning: Trailing<List<KEYSPACES_MAX>>, leased: Trailing<List<KEYSPACES_MAX>>,
+        returning: Trailing<List<KEYSPACES_MAX>>, leased: Trailing<List<KEYSPACES_MAX>>, level: Trailing<Plain>,
     }
     SavedKeyspace { id, name: Max<KEYSPACE_NAME_BYTES_MAX>, settings }
     Entry { keyspace, key: Max<KEY_BYTES_MAX>, values: List<SIBLINGS_DECODED_MAX> }

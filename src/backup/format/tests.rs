@@ -44,6 +44,7 @@ fn save_entries(entries: &[Entry], base: &[Vec<u8>], deletes: Deletes) -> (Vec<u
         together: None,
         returning: None,
         leased: None,
+        level: None,
     };
     let mut run = Vec::new();
     let base = open(base).ok().map(|chain| Base { chain, deletes });

@@ -15,6 +15,7 @@ use crate::nodes::{Nodes, Owners, Sent};
 use crate::{Cut, Entry, Error, Head, SavedKeyspace, Unread};
 use eventual::Merging;
 use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{Instant, KeyspaceId, NodeId, SectorId, Shard};
 use gtstore_protocol::wire::backup::{BackupRequest, CutId, RESTORING};
 use std::collections::{BTreeSet, VecDeque};
@@ -91,7 +92,8 @@ impl<'a> Walk<'a> {
     pub fn head(&mut self, base: Option<CutId>) -> Result<Head, Error> {
         let Cut { id, at, table, .. } = self.source.cut;
         // Empty lists at the end of the header are left out, so that earlier releases can read it.
-        let leased = Some(Vec::from_iter(table.leased())).filter(|all| !all.is_empty());
+        let level = Some(table.level).filter(|&level| level >= Level::THIRTEEN);
+        let leased = Some(Vec::from_iter(table.leased())).filter(|all| !all.is_empty() || level.is_some());
         let returning = Some(Vec::from_iter(table.returning.iter().copied()))
             .filter(|all| !all.is_empty() || leased.is_some());
         let together = Some(Vec::from_iter(table.homes.now.keys().copied()))
@@ -110,6 +112,7 @@ impl<'a> Walk<'a> {
             together,
             returning,
             leased,
+            level,
         })
     }
 

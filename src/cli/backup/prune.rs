@@ -27,6 +27,8 @@ pub(crate) struct Prune {
     pub(crate) forget: Option<String>,
     /// From `--spare`: a directory on another disk, where backups are merged if the backup directory is full.
     pub(crate) spare: Option<String>,
+    /// From `--allow-shrink`: the run from before a cluster has lost most of its keys goes like any other.
+    pub(crate) allows_shrink: bool,
     pub(crate) is_quiet: bool,
 }
 
@@ -114,9 +116,18 @@ impl Pruning<'_> {
 
     /// Removes one cluster's backups, except the latest `count` and those that have data which these lack.
     fn thin(&mut self, history: &History, count: NonZeroUsize) -> CommandResult {
-        let kept = history.kept(count);
+        let mut kept = history.kept(count);
         for number in kept.iter().rev().skip(count.get()) {
             say(format_args!("note: run {number} stays too, because later runs are partial"));
+        }
+        if let Some(run) = history.last_before_shrinking().filter(|_| !self.asked.allows_shrink)
+            && kept.insert(run.number)
+        {
+            say(format_args!(
+                "note: run {} stays too, because all later runs have under half as many keys. If those keys were \
+                 meant to go, add --allow-shrink",
+                run.number
+            ));
         }
         if kept.len() == history.runs.len() {
             return Ok(());

@@ -6,8 +6,8 @@
 //! have been sent: the rename may take effect first, and the delete names the keyspace by its id.
 
 use super::restore::Restore;
-use crate::ask::{ask_status, call_nodes, fitted};
-use crate::cluster::placement::gather_new;
+use crate::ask::{ask_status, call_nodes};
+use crate::cluster::creation::{self, Original};
 use crate::exit::{Exit, Failure};
 use crate::interrupt;
 use crate::limits::RENAME_WAIT;
@@ -18,7 +18,7 @@ use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::limits::KEYSPACE_NAME_BYTES_MAX;
 use gtstore_protocol::limits::cli::INTERRUPT_POLL;
 use gtstore_protocol::ring::{
-    Edit, Keyspace, KeyspaceLimits, Level, LostPops, Placement, Reads, Table, tag_of,
+    Edit, Keyspace, KeyspaceChoice, KeyspaceLimits, Level, LostPops, Reads, Table, tag_of,
 };
 use gtstore_protocol::wire::backup::RESTORING;
 use gtstore_server::console::say;
@@ -39,9 +39,8 @@ pub(super) struct Staging {
     settings: KeyspaceSettings,
     /// The keyspace's limits. They are set after it is filled, so that no restored key is refused or evicted.
     limits: KeyspaceLimits,
-    placement: Placement,
-    lost_pops: LostPops,
-    reads: Reads,
+    /// All that the keyspace is created with.
+    choice: KeyspaceChoice,
     /// True if the keyspace is `default` and `--merge` keeps its existing keys.
     is_merged: bool,
     pub(super) stage: Stage,
@@ -71,7 +70,17 @@ impl Staging {
         asked: &Restore,
     ) -> Result<Option<Self>, Failure> {
         let name = asked.name.as_ref().unwrap_or(&saved.name);
-        let settings = fitted(saved.id, saved.settings, name, table);
+        let original = Original {
+            id: saved.id,
+            keyspace: &Keyspace { name: saved.name.clone(), settings: saved.settings },
+            limits: head.limits_of(saved.id),
+            placement: head.placement_of(saved.id),
+            lost_pops: head.lost_pops_of(saved.id),
+            reads: head.reads_of(saved.id),
+            level: head.level.unwrap_or(Level::TWELVE),
+        };
+        let mut choice = original.choice(name, table);
+        let settings = table.new_keyspace(name, choice).settings;
         let is_merged = asked.merges && name == DEFAULT;
         let hidden = if name == DEFAULT { name.clone() } else { with_ending(name, RESTORING) };
         if name.ends_with(RESTORING) || Keyspace::check(name, &saved.settings, u8::MAX).is_err() {
@@ -110,7 +119,13 @@ impl Staging {
                 "note: the keyspace {name:?} gets this cluster's number of copies, {gets}; it had {had}"
             ));
         }
-        let (name, limits) = (name.clone(), limits_at(table.level, name, head.limits_of(saved.id)));
+        if settings.durability != saved.settings.durability {
+            say(format_args!(
+                "note: the keyspace {name:?} gets the durability sync; it had os, the default of its release. To go \
+                 back, run 'gtstore keyspace set {name} --durability os'"
+            ));
+        }
+        let (name, limits) = (name.clone(), limits_at(table.level, name, original.limits));
         let differs = |(id, there): (KeyspaceId, &Keyspace)| {
             there.settings != settings || table.limits_of(id) != limits
         };
@@ -119,17 +134,15 @@ impl Staging {
                 "note: with --merge, \"default\" keeps its settings and limits, and those of the backup differ",
             );
         }
-        let (placement, mut lost_pops) = (head.placement_of(saved.id), head.lost_pops_of(saved.id));
-        if lost_pops == LostPops::Return && table.level < Level::TWELVE {
-            lost_pops = LostPops::Drop;
+        if original.lost_pops == LostPops::Return && table.level < Level::TWELVE {
+            choice.lost_pops = None;
             say(format_args!(
                 "note: the keyspace {name:?} returned lost pops, which needs level 12. Once this cluster's upgrade is \
                  finished, run 'gtstore keyspace set {name} --lost-pops return'"
             ));
         }
-        let mut reads = head.reads_of(saved.id);
-        if reads == Reads::Leased && table.level < Level::TWELVE {
-            reads = Reads::Confirmed;
+        if original.reads == Reads::Leased && table.level < Level::TWELVE {
+            choice.reads = None;
             say(format_args!(
                 "note: the keyspace {name:?} had leased reads, which need level 12. Once this cluster's upgrade is \
                  finished, run 'gtstore keyspace set {name} --reads leased'"
@@ -141,9 +154,7 @@ impl Staging {
             hidden,
             settings,
             limits,
-            placement,
-            lost_pops,
-            reads,
+            choice,
             is_merged,
             stage: Stage::Planned,
         }))
@@ -169,21 +180,9 @@ impl Staging {
         if id_of(store, &self.hidden)?.is_some() {
             store.delete_keyspace(&self.hidden)?;
         }
-        store.create_keyspace(&self.hidden, self.settings)?;
+        let placement = creation::create(store, &self.hidden, &self.name, self.choice)?;
         self.stage = Stage::Hidden(id_of(store, &self.hidden)?);
-        // The hidden name is no Redis database's, so the keyspace has begun without returning lost pops.
-        let edits = [
-            (self.lost_pops == LostPops::Return).then_some(Edit::LostPops(self.lost_pops)),
-            (self.reads == Reads::Leased).then_some(Edit::Reads(self.reads)),
-        ];
-        for edit in edits.iter().flatten() {
-            let table = store.table(Target::Manager)?;
-            store.keyspace_call(KeyspaceCall::edit(table, &self.hidden, edit)?)?;
-        }
-        match self.placement {
-            Placement::Together => gather_new(store, &self.hidden, &self.name),
-            Placement::Spread => Ok(()),
-        }
+        creation::place(store, &self.hidden, &self.name, placement)
     }
 
     /// Marks the hidden keyspace as filled. Called once all keyspaces have their keys.

@@ -124,7 +124,8 @@ impl Reader<'_> {
                 OperatorReply::Release(_)
                 | OperatorReply::Diagnostics(_)
                 | OperatorReply::RoundTrips(_)
-                | OperatorReply::Survivor(_),
+                | OperatorReply::Survivor(_)
+                | OperatorReply::DatabaseOptions(_),
             ) => {
                 self.fail(source, NoReply::unexpected());
             }

@@ -2,7 +2,7 @@
 //!
 //! The servers carry the change out, so it goes on if this command ends. Repeating the command waits for it again.
 
-use super::keyspace::{Choice, print_all};
+use super::keyspace::{print_all, set_call};
 use super::transfers;
 use crate::ask::{ask_each, ask_status};
 use crate::exit::{CommandResult, Exit, Failure};
@@ -14,7 +14,7 @@ use gtstore_admin::tally::Tally;
 use gtstore_admin::{survey, usage};
 use gtstore_client::{Error, ErrorKind, Store, Target};
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
-use gtstore_protocol::ring::{Durability, Edit, Keyspace, SettingsChoice, Table};
+use gtstore_protocol::ring::{Durability, Edit, Keyspace, KeyspaceChoice, SettingsChoice, Table};
 use gtstore_protocol::text::human_bytes;
 use gtstore_protocol::types::{KeyspaceId, NodeId};
 use gtstore_protocol::wire::StorageUse;
@@ -48,14 +48,14 @@ pub(super) fn change(
     store: &mut Store,
     names: &[&str],
     n: u8,
-    choice: Choice,
+    choice: KeyspaceChoice,
     waits: bool,
 ) -> Result<Table, Failure> {
     await_moves(store)?;
     check_room(store, names, n)?;
-    let choice = Choice { settings: SettingsChoice { n: Some(n), ..choice.settings }, ..choice };
+    let choice = KeyspaceChoice { settings: SettingsChoice { n: Some(n), ..choice.settings }, ..choice };
     let has_begun = names.len() > 1 && begin_together(store, names, choice.settings)?;
-    let begin = |name: &&str| after_moves(store, |table| choice.set(table, name));
+    let begin = |name: &&str| after_moves(store, |table| set_call(table, name, choice));
     let begun: Result<Vec<_>, _> = names.iter().map(begin).collect();
     if begun.is_err() && has_begun {
         say_it_goes_on();
@@ -78,7 +78,7 @@ pub(super) fn change(
 
 /// Gives keyspaces `n` copies with the usual quorums, and waits until they have them.
 pub(crate) fn set_each(store: &mut Store, names: &[&str], n: u8) -> CommandResult {
-    change(store, names, n, Choice::default(), true).map(drop)
+    change(store, names, n, KeyspaceChoice::default(), true).map(drop)
 }
 
 /// Gives one keyspace `n` copies if that can begin now, and waits for at most `wait`. Returns whether it has them.

@@ -16,53 +16,40 @@ use gtstore_client::{Error, KeyspaceId, KeyspaceInfo, Store, Target};
 use gtstore_protocol::client::keyspaces::{KeyspaceCall, KeyspaceDetails};
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::ring::{
-    Edit, Keyspace, KeyspaceLimits, KeyspaceSettings, Level, LimitsChoice, LostPops, NameError, Placement,
+    Edit, Keyspace, KeyspaceChoice, KeyspaceLimits, KeyspaceSettings, Level, LostPops, NameError, Placement,
     Reads, SettingsChoice, Table,
 };
 use gtstore_protocol::text::human_bytes;
 use serde_json::Value;
 use std::io::Write;
 
-/// What a command line says of a keyspace, except for its placement.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Choice {
-    pub(crate) settings: SettingsChoice,
-    pub(crate) limits: LimitsChoice,
-    pub(crate) lost_pops: Option<LostPops>,
-    pub(crate) reads: Option<Reads>,
-}
-
-impl Choice {
-    /// The call that gives an existing keyspace all that was chosen.
-    pub(super) fn set(self, table: Table, name: &str) -> Result<KeyspaceCall, Error> {
-        self.add_details(KeyspaceCall::set(table, name, self.settings)?)
-    }
-
-    fn add_details(self, call: KeyspaceCall) -> Result<KeyspaceCall, Error> {
-        call.limited(self.limits)?.with_lost_pops(self.lost_pops)?.with_reads(self.reads)
-    }
+/// The call that gives an existing keyspace all that was chosen, except for a placement.
+pub(super) fn set_call(table: Table, name: &str, choice: KeyspaceChoice) -> Result<KeyspaceCall, Error> {
+    KeyspaceCall::set(table, name, choice.settings)?.with_details(choice)
 }
 
 pub(crate) fn create(
     store: &mut Store,
     out: &mut Output<'_>,
     name: &str,
-    choice: Choice,
-    placement: Option<Placement>,
+    choice: KeyspaceChoice,
 ) -> CommandResult {
     let table = store.table(Target::Manager)?;
-    let usual = KeyspaceSettings::majority(choice.settings.n.unwrap_or(table.usual_n()));
-    let settings = SettingsChoice { strong: false, ..choice.settings }.over(usual);
+    let new = table.new_keyspace(name, choice);
+    let settings = new.settings.resolved().0;
     check(name, &settings, table.n)?;
     check_existing(&table, name, (&settings, choice.settings.strong))?;
     let present =
         table.keyspace(name).map(|(id, _)| table.next_placement(id).unwrap_or(table.placement_of(id)));
-    if let Some((present, _)) = present.zip(placement).filter(|(present, asked)| present != asked) {
+    if let Some((present, _)) = present.zip(choice.placement).filter(|(present, asked)| present != asked) {
         let text = format!("keyspace {name:?} exists, and is {present}; see 'keyspace set --placement'");
         return Err(Failure::new(Exit::Conflict, text));
     }
-    let call = choice.add_details(KeyspaceCall::create(table, name, choice.settings.over(usual))?)?;
-    let Some(placement @ Placement::Together) = placement else { return carry_out(store, out, call) };
+    let call = KeyspaceCall::create(table, name, new.settings)?.with_details(choice)?;
+    let placement = choice.placement.or(present).unwrap_or(new.placement);
+    if call.final_details().placement == placement {
+        return carry_out(store, out, call);
+    }
     store.keyspace_call(call)?;
     place(store, out, name, placement, true).map_err(|failure| {
         failure.followed_by("The keyspace exists; see 'gtstore keyspace set --placement'.")
@@ -88,13 +75,13 @@ pub(crate) fn set(
     store: &mut Store,
     out: &mut Output<'_>,
     name: &str,
-    choice: Choice,
+    choice: KeyspaceChoice,
     waits: bool,
 ) -> CommandResult {
     let (table, before) = find(store, name)?;
     check(name, &SettingsChoice { strong: false, ..choice.settings }.over(before), REPLICAS_MAX as u8)?;
     let Some(n) = choice.settings.n.filter(|&n| n != before.n) else {
-        return carry_out(store, out, choice.set(table, name)?);
+        return carry_out(store, out, set_call(table, name, choice)?);
     };
     let table = copies::change(store, &[name], n, choice, waits)?;
     let keyspace = KeyspaceInfo::named(&table, name)?;

@@ -1,10 +1,11 @@
 //! Commands that inspect or change the cluster. Most files are named after their command;
 //! `membership` has `cluster join` and its relatives, `plan` prints their result, and `replace` guards evictions.
-//! `driver` runs the procedures that the HTTP API runs too.
+//! `driver` runs the procedures that the HTTP API runs too, and `creation` creates keyspaces for other commands.
 
 pub(super) mod activity;
 pub(super) mod audit;
 pub(super) mod copies;
+pub(super) mod creation;
 pub(super) mod driver;
 pub(super) mod dump;
 pub(super) mod failover;

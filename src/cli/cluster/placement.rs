@@ -8,8 +8,7 @@ use crate::exit::{CommandResult, Exit, Failure};
 use gtstore_admin::{survey, usage};
 use gtstore_client::{KeyspaceInfo, Store, Target};
 use gtstore_protocol::client::keyspaces::KeyspaceCall;
-use gtstore_protocol::ring::{Edit, Level, Placement, Slot, Table};
-use gtstore_server::console::say;
+use gtstore_protocol::ring::{Edit, Placement, Slot, Table};
 
 /// Gives a keyspace a placement. With `waits` it returns the table once the change is complete, and otherwise once the
 /// change has begun.
@@ -34,27 +33,6 @@ pub(super) fn change(
         return Err(Failure::new(Exit::Conflict, text));
     }
     Ok(table)
-}
-
-/// Gives a new, still empty keyspace the placement `together` (all keys on one set of owners). If the cluster cannot do
-/// that now, the keyspace stays spread, which is only slower, and a note is printed. The note uses `final_name`,
-/// because `name` may be a temporary name.
-pub(crate) fn gather_new(store: &mut Store, name: &str, final_name: &str) -> CommandResult {
-    let table = store.table(Target::Manager)?;
-    if table.level < Level::ELEVEN {
-        return Ok(());
-    }
-    let call = KeyspaceCall::edit(table, name, &Edit::Place(Placement::Together));
-    match call.and_then(|call| store.keyspace_call(call)) {
-        Ok(keyspace) => follow(store, "placing", |table| !table.redistributes(keyspace.id)).map(drop),
-        Err(error) => {
-            say(format_args!(
-                "note: the keyspace {final_name:?} is spread over all nodes for now, because {error}. Run 'gtstore \
-                 keyspace set {final_name} --placement together' later"
-            ));
-            Ok(())
-        }
-    }
 }
 
 /// Refuses a change for which the new owners' disks have no room.

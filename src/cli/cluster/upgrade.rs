@@ -6,8 +6,8 @@ use super::keyspace::dropping_databases;
 use crate::ask::ask_labels;
 use crate::direct::Endpoint;
 use crate::exit::{CommandResult, Exit, Failure, warn};
-use crate::interrupt;
 use crate::output::{Output, cell, table};
+use crate::{interrupt, terminal};
 use gtstore_admin::names::Names;
 use gtstore_admin::upgrade::{self, NextStep, Row, Surveying, Unfinished, Upgrade};
 use gtstore_client::{Store, Target};
@@ -15,6 +15,7 @@ use gtstore_protocol::limits::cli::PROBE_EVERY;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::wire::client::v1;
 use gtstore_server::console::say;
+use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 /// How long the other servers may take to learn a new compatibility level that the manager has stored.
@@ -45,11 +46,17 @@ pub(crate) fn show(store: &mut Store, out: &mut Output<'_>, wait_ms: Option<u64>
 }
 
 /// `--finish`: has the manager raise the cluster to the manager's newest level, and waits until every server is at that
-/// level.
-pub(crate) fn finish(store: &mut Store, out: &mut Output<'_>) -> CommandResult {
+/// level. It first lists the databases whose durability changes, and asks if it has a terminal.
+pub(crate) fn finish(store: &mut Store, out: &mut Output<'_>, keeps_durability: bool) -> CommandResult {
     let mut driver = Driver::contact(store)?;
-    let finished =
-        driver.run(store, upgrade::finish(driver.contact.clone(), None))?.map_err(|why| match why {
+    let table = driver.contact.table.as_ref().filter(|_| !keeps_durability);
+    if let Some(note) = table.and_then(upgrade::durability_note) {
+        say(note);
+        terminal::confirm("Finish the upgrade?", !std::io::stdin().is_terminal())?;
+    }
+    let finished = driver
+        .run(store, upgrade::finish(driver.contact.clone(), None, keeps_durability))?
+        .map_err(|why| match why {
             Unfinished::Unavailable(text) => Failure::new(Exit::Unavailable, text),
             Unfinished::Refused(text) if text.contains(v1::LACKS_RIGHT) => Failure::error(text),
             Unfinished::Refused(text) => Failure::new(Exit::Conflict, text),

@@ -59,7 +59,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "backup prune",
         usage: "DIR --keep N",
         summary: "remove all but the latest runs",
-        options: &[value("keep"), value("forget"), value("spare"), QUIET],
+        options: &[value("keep"), value("forget"), value("spare"), flag("allow-shrink"), QUIET],
         parse: parse_prune,
         help: PRUNE_HELP,
     },
@@ -91,6 +91,7 @@ fn parse_prune(given: &Arguments<'_>) -> Result<Command, Failure> {
         keep: given.value("keep", "a number of runs, at least 1")?,
         forget: given.text("forget").filter(|start| !start.is_empty()),
         spare: given.text("spare"),
+        allows_shrink: given.has("allow-shrink"),
         is_quiet: given.has("quiet"),
     };
     if asked.keep.is_none() && asked.forget.is_none() {
@@ -180,18 +181,20 @@ With -q or --quiet there is no progress.
 ";
 
 const PRUNE_HELP: &str = "\
-gtstore backup prune DIR --keep N [--spare DIR]
+gtstore backup prune DIR --keep N [--allow-shrink] [--spare DIR]
 gtstore backup prune DIR --forget CLUSTER
 
 Keeps the latest N runs of each cluster, so the runs of a new cluster never displace those of a
 lost one. While the latest are partial, it also keeps the last complete run, and the last runs
-that have what they lack. It needs no cluster. Do not remove runs by hand.
+that have what they lack. If a cluster has lost over half of its keys, it also keeps the last run
+from before. It needs no cluster. Do not remove runs by hand.
 
 It checks the runs that stay, and rewrites the oldest so that it needs no earlier one. That takes
 the room of one whole backup.
 
 Options:
   --keep N           the number of runs that each cluster keeps
+  --allow-shrink     do not keep the run from before a loss of keys, because they were meant to go
   --forget CLUSTER   remove all runs of this cluster, as 'backup list' names it. Another cluster
                      must have a complete run
   --spare DIR        if the disk is full, rewrite the run in this directory of another disk, and

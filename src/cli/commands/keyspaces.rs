@@ -2,12 +2,14 @@
 
 use super::{N, Opt, R, Spec, W, YES, flag, value};
 use crate::arguments::Arguments;
-use crate::cluster::keyspace::{self, Choice};
+use crate::cluster::keyspace;
 use crate::cluster::loss;
 use crate::execute::Command;
 use crate::exit::Failure;
 use gtstore_protocol::limits::REPLICAS_MAX;
-use gtstore_protocol::ring::{Durability, LimitsChoice, LostPops, Placement, Reads, SettingsChoice};
+use gtstore_protocol::ring::{
+    Durability, KeyspaceChoice, LimitsChoice, LostPops, Placement, Reads, SettingsChoice,
+};
 use gtstore_protocol::types::Epoch;
 
 /// The options of `keyspace create`, which are all options of `keyspace set` except the last.
@@ -100,8 +102,7 @@ fn create(given: &Arguments<'_>) -> Result<Command, Failure> {
             "a strong keyspace needs the disk: --durability sync or os",
         ));
     }
-    let placement = placement(given)?;
-    if placement == Some(Placement::Together) && !strong {
+    if choice.placement == Some(Placement::Together) && !strong {
         return Err(Failure::usage_of(
             "keyspace",
             "only a strong keyspace can be kept together: add --strong",
@@ -119,14 +120,14 @@ fn create(given: &Arguments<'_>) -> Result<Command, Failure> {
             "only a strong keyspace can have leased reads: add --strong",
         ));
     }
-    Ok(Command::change(move |store, out| keyspace::create(store, out, &name, choice, placement)))
+    Ok(Command::change(move |store, out| keyspace::create(store, out, &name, choice)))
 }
 
 fn set(given: &Arguments<'_>) -> Result<Command, Failure> {
     let ([name], choice) = (given.exactly()?, choice(given)?);
     given.within("n", "copies", REPLICAS_MAX as u8)?;
     let waits = !given.has("no-wait");
-    match (placement(given)?, choice != Choice::default()) {
+    match (choice.placement, KeyspaceChoice { placement: None, ..choice } != KeyspaceChoice::default()) {
         (None, true) => {
             Ok(Command::change(move |store, out| keyspace::set(store, out, &name, choice, waits)))
         }
@@ -142,14 +143,11 @@ fn set(given: &Arguments<'_>) -> Result<Command, Failure> {
     }
 }
 
-fn placement(given: &Arguments<'_>) -> Result<Option<Placement>, Failure> {
-    given.value("placement", "together or spread")
-}
-
-fn choice(given: &Arguments<'_>) -> Result<Choice, Failure> {
-    Ok(Choice {
+fn choice(given: &Arguments<'_>) -> Result<KeyspaceChoice, Failure> {
+    Ok(KeyspaceChoice {
         settings: settings(given)?,
         limits: limits(given)?,
+        placement: given.value("placement", "together or spread")?,
         lost_pops: given.value("lost-pops", "return or drop")?,
         reads: given.value("reads", "confirmed or leased")?,
     })

@@ -12,7 +12,7 @@ pub(super) const UPGRADE: Spec = Spec {
     name: "cluster upgrade",
     usage: "[--finish]",
     summary: "each server's version, and which may restart next",
-    options: &[flag("finish"), value("wait")],
+    options: &[flag("finish"), flag("keep-durability"), value("wait")],
     parse: upgrade,
     help: UPGRADE_HELP,
 };
@@ -40,8 +40,12 @@ pub(super) const REPORT: Spec = Spec {
 fn upgrade(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.none()?;
     given.at_most_one(&["finish", "wait"])?;
+    let keeps_durability = given.has("keep-durability");
     if given.has("finish") {
-        return Ok(Command::change(upgrade::finish));
+        return Ok(Command::change(move |store, out| upgrade::finish(store, out, keeps_durability)));
+    }
+    if keeps_durability {
+        return Err(Failure::usage_of("cluster upgrade", "--keep-durability needs --finish"));
     }
     let wait_ms = given.span_ms("wait")?;
     let contact = if wait_ms.is_some() { Contact::Never } else { Contact::Once };
@@ -66,7 +70,7 @@ fn audit(given: &Arguments<'_>) -> Result<Command, Failure> {
 
 const UPGRADE_HELP: &str = "\
 gtstore cluster upgrade [--wait TIME]
-gtstore cluster upgrade --finish
+gtstore cluster upgrade --finish [--keep-durability]
 
 Shows each server's version, and the next step toward the newest version among the servers and
 this program. Restart the server that it names with the new program, and ask again. It names
@@ -78,7 +82,11 @@ old level, so any server may step back to the old program until the upgrade is f
   --wait TIME   wait up to this long until a step may be taken, as in 90s or 10m
   --finish      raise the level, which turns the new features on. Every node must be connected
                 and upgraded. It cannot be undone: old programs then refuse the data directories.
-                It names the Redis databases that do not return lost pops, as new ones do
+                Redis databases with the durability os get sync, unless they evict keys. They
+                are listed first, and at a terminal you are asked. It also names the databases
+                that do not return lost pops, as new ones do
+  --keep-durability
+                with --finish: leave the durability of all Redis databases as it is
 
 Exit codes: 7 no step may be taken at the end of --wait; 6 the finish is refused, and nothing
 was changed; 5 it may have been done: run it again; 4 the manager does not answer.

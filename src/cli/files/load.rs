@@ -6,7 +6,7 @@ use super::databases::keyspace_of;
 use super::lifetime::Lifetime;
 use super::record::{Content, Place, Record};
 use crate::ask::settings_in;
-use crate::cluster::placement::gather_new;
+use crate::cluster::creation;
 use crate::exit::{CommandResult, Exit, Failure, exit_of};
 use crate::limits::IMPORT_BLOCK_BYTES;
 use crate::window::Window;
@@ -16,7 +16,7 @@ use gtstore_client::store::{IN_FLIGHT_BYTES, entry, written};
 use gtstore_client::{Call, CallId, Context, Error, ErrorKind, Item, Outcome, Store, Target};
 use gtstore_net::clock;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
-use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings, Level, Table};
+use gtstore_protocol::ring::{Conflict, Level};
 use gtstore_protocol::text::quoted;
 use gtstore_protocol::wire::hello::EXPIRY_TIMES;
 use gtstore_server::console::say;
@@ -113,14 +113,15 @@ impl Tally {
     }
 }
 
-/// Creates the keyspace of a Redis database with a node's default settings.
-pub(super) fn create_database(store: &mut Store, table: &Table, database: u64) -> CommandResult {
-    let (name, settings) = (keyspace_of(database), KeyspaceSettings::strong(table.usual_n(), Durability::Os));
-    store.create_keyspace(&name, settings).map_err(|error| {
+/// Creates the keyspace of a Redis database, as its first command would.
+pub(super) fn create_database(store: &mut Store, database: u64) -> CommandResult {
+    let name = keyspace_of(database);
+    let choice = creation::database_choice(store)?;
+    let placement = creation::create(store, &name, &name, choice).map_err(|error| {
         let text = format!("cannot create the keyspace {name} for database {database}: {error}");
         Failure::new(exit_of(&error), text)
     })?;
-    gather_new(store, &name, &name)
+    creation::place(store, &name, &name, placement)
 }
 
 impl<'a> Load<'a> {
@@ -149,7 +150,7 @@ impl<'a> Load<'a> {
         if table.keyspace(&keyspace_of(database)).is_some() {
             return Ok(false);
         }
-        create_database(self.store, &table, database).map(|()| true)
+        create_database(self.store, database).map(|()| true)
     }
 
     /// Writes later records to another keyspace, once those in flight have ended.

@@ -19,21 +19,21 @@ mod voice;
 
 pub(crate) use promote::{Promote, promote};
 
-use crate::ask::{fitted, keyspace_name};
+use crate::ask::keyspace_name;
 use crate::certs::expiry::warn_of_expiry;
-use crate::cluster::placement::gather_new;
+use crate::cluster::creation::{self, Original};
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::{interrupt, suggest};
-use gtstore_client::{Credentials, Durability, Error, KeyspaceSettings, Reason, Store, StoreOptions, Target};
+use gtstore_client::{Credentials, Error, Reason, Store, StoreOptions, Target};
 use gtstore_mirror::limits::{LEASE_MS, PAUSE_MS, Sizes};
 use gtstore_mirror::{RECORDS, Settings};
 use gtstore_net::{clock, random};
-use gtstore_protocol::client::keyspaces::KeyspaceCall;
 use gtstore_protocol::client::{Call, Item};
 use gtstore_protocol::limits::REQUEST_TTL_MS;
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::Placement;
-use gtstore_protocol::ring::{KeyspaceLimits, Level, LimitsChoice, LostPops, Reads, Table};
+use gtstore_protocol::ring::{
+    KeyspaceChoice, KeyspaceLimits, Level, LimitsChoice, LostPops, Placement, SettingsChoice, Table,
+};
 use gtstore_protocol::types::KeyspaceId;
 use gtstore_server::console::say;
 use metrics::Metrics;
@@ -129,21 +129,33 @@ fn prepare(
         ));
     }
     if there.keyspace(copy).is_none() {
-        let settings = fitted(id, keyspace.settings, copy, &there);
-        // A promoted copy should lose no more jobs than its source. Otherwise it gets the default for its name.
-        let lost_pops = (table.returns_pops(id) && there.level >= Level::TWELVE).then_some(LostPops::Return);
-        let reads = (there.level >= Level::TWELVE).then(|| table.reads_of(id));
-        create(target, Item::new(copy, "?"), settings, (limits_of_copy(&table, id), lost_pops, reads))
-            .map_err(at_target)?;
-        if settings.n != keyspace.settings.n && !is_quiet {
-            let (has, gets) = (keyspace.settings.n, settings.n);
+        let original = Original {
+            id,
+            keyspace,
+            limits: table.limits_of(id),
+            placement: table.placement_of(id),
+            lost_pops: table.lost_pops_of(id),
+            reads: table.reads_of(id),
+            level: table.level,
+        };
+        let inherited = original.choice(copy, &there);
+        let choice = KeyspaceChoice {
+            limits: limits_of_copy(&table, id),
+            // A promoted copy should lose no more jobs than its source. Otherwise it gets the default for its name.
+            lost_pops: inherited
+                .lost_pops
+                .filter(|&it| it == LostPops::Return && there.level >= Level::TWELVE),
+            reads: inherited.reads.filter(|_| there.level >= Level::TWELVE),
+            ..inherited
+        };
+        let placement = create(target, Item::new(copy, "?"), choice).map_err(at_target)?;
+        let has = keyspace.settings.n;
+        if let Some(gets) = choice.settings.n.filter(|&n| n != has && !is_quiet) {
             say(format_args!(
                 "note: {copy:?} gets the target's number of copies, {gets}; the source has {has}"
             ));
         }
-        if table.placement_of(id) == Placement::Together {
-            gather_new(target, copy, copy)?;
-        }
+        creation::place(target, copy, copy, placement)?;
     }
     if let Some(shortfall) = Shortfall::of(&there, copy) {
         warn(format_args!(
@@ -152,28 +164,24 @@ fn prepare(
         ));
     }
     if there.keyspace(RECORDS).is_none() {
-        let settings = KeyspaceSettings::strong(there.usual_n(), Durability::Sync);
-        create(target, Item::new(RECORDS, copy.clone()), settings, Default::default()).map_err(at_target)?;
+        let settings = SettingsChoice { strong: true, ..SettingsChoice::default() };
+        let choice = KeyspaceChoice { settings, ..KeyspaceChoice::default() };
+        create(target, Item::new(RECORDS, copy.clone()), choice).map_err(at_target)?;
     }
     Ok(())
 }
 
-/// Creates the keyspace that `item` names, and waits until a read of `item` finds that keyspace.
-fn create(
-    store: &mut Store,
-    item: Item,
-    settings: KeyspaceSettings,
-    (limits, lost_pops, reads): (LimitsChoice, Option<LostPops>, Option<Reads>),
-) -> Result<(), Error> {
-    let call = KeyspaceCall::create(store.table(Target::Manager)?, &item.keyspace, settings)?;
-    store.keyspace_call(call.limited(limits)?.with_lost_pops(lost_pops)?.with_reads(reads)?)?;
+/// Creates the keyspace that `item` names, and waits until a read of `item` finds that keyspace. Returns the
+/// placement that it is to get.
+fn create(store: &mut Store, item: Item, choice: KeyspaceChoice) -> Result<Placement, Error> {
+    let placement = creation::create(store, &item.keyspace, &item.keyspace, choice)?;
     let (get, until) = (Call::Get { item }, clock::mono().after_ms(LEASE_MS.into()));
     while store.call(get.clone()).is_err_and(|error| error.reason == Some(Reason::UnknownKeyspace))
         && clock::mono() < until
     {
         std::thread::sleep(Duration::from_millis(PAUSE_MS));
     }
-    Ok(())
+    Ok(placement)
 }
 
 /// The limits for a new copy. It gets the source's limit on value size if that is above the default. It gets no lower

@@ -98,13 +98,6 @@ fn durability(machine: &Machine, table: &Table) -> &'static str {
     match existing.unwrap_or(machine.settings.redis_durability()) {
         Durability::Sync => "Redis writes wait for the disk.",
         Durability::Memory => "Redis writes are kept only in memory.",
-        Durability::Os if existing.is_some() => {
-            "Redis writes do not wait for the disk, so a power loss on most machines at once can lose the latest.\n\
-             To make them wait, run 'gtstore keyspace set redis-0 --durability sync'."
-        }
-        Durability::Os => {
-            "Redis writes do not wait for the disk, so a power loss on most machines at once can lose the latest.\n\
-             To make them wait, give every machine --redis-durability sync before the first write."
-        }
+        Durability::Os => "Redis writes do not wait for the disk: database 0 has the durability os.",
     }
 }

@@ -33,8 +33,17 @@ pub enum Input {
 pub enum UpgradeInput {
     /// A node has connected, and its handshake says that this is the newest feature level that it supports.
     Speaks { conn: ConnId, level: Level },
-    /// An operator asks to finish the upgrade by raising the cluster to this feature level.
-    Finish { conn: ConnId, request: RequestId, level: Level },
+    /// An operator asks to finish the upgrade.
+    Finish { conn: ConnId, request: RequestId, finish: Finish },
+}
+
+/// How an operator wants an upgrade to be finished.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Finish {
+    /// The feature level to raise the cluster to.
+    pub level: Level,
+    /// Whether Redis databases keep the durability `os`, which they had by default below level 13.
+    pub keeps_durability: bool,
 }
 
 /// An effect that the manager requests. Effects are carried out in order.

@@ -10,7 +10,7 @@ use super::leaders::Wish;
 use super::seals::Requester;
 use super::{Manager, ReplyAddress, TOO_LATE};
 use crate::limits::QUEUED_CHANGES_MAX;
-use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, LostCopies, Placement, Table};
+use gtstore_protocol::ring::{DatabaseOptions, Edit, KeyspaceChoice, KeyspaceSettings, LostCopies, Table};
 use gtstore_protocol::types::{ConnId, Epoch, Instant, KeyspaceId, NodeId, Now};
 use gtstore_protocol::wire::client::ClientReply;
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ pub(super) enum KeyspaceChange {
     Edit(ReplyAddress, KeyspaceId, Edit),
     EndDraining(KeyspaceId),
     /// Creates the keyspace of a Redis database, which a node needs.
-    Provide(String, (Durability, Placement)),
+    Provide(String, DatabaseOptions),
     /// Seals the keyspace, if it still has this name.
     Seal(Requester, KeyspaceId, String),
     Flush(Order),
@@ -85,13 +85,7 @@ impl Manager {
     }
 
     /// A member needs the keyspace of a Redis database. Of several that ask at once, the first decides its settings.
-    pub(super) fn note_wanted(
-        &mut self,
-        now: Instant,
-        conn: ConnId,
-        name: String,
-        wanted: (Durability, Placement),
-    ) {
+    pub(super) fn note_wanted(&mut self, now: Instant, conn: ConnId, name: String, wanted: DatabaseOptions) {
         let is_queued =
             |change: &KeyspaceChange| matches!(change, KeyspaceChange::Provide(same, _) if *same == name);
         if self.members.on_connection(conn).is_some()
@@ -144,7 +138,9 @@ impl Manager {
                     continue;
                 }
                 KeyspaceChange::Create(reply_to, name, settings) => {
-                    (reply_to, next.create_keyspace(&name, settings).map_err(|error| error.to_string()))
+                    let new = next.with_defaults(&name, settings);
+                    let created = next.add_keyspace(&name, new, &self.away(now.mono, next));
+                    (reply_to, created.map_err(|error| error.to_string()))
                 }
                 KeyspaceChange::Edit(reply_to, id, edit) => {
                     awaits_sync = promises_sync(next, id, &edit);
@@ -224,22 +220,13 @@ impl Manager {
 }
 
 /// Creates the keyspace of a Redis database, unless a client has created it since the node asked.
-fn provide(
-    table: &mut Table,
-    name: &str,
-    (durability, placement): (Durability, Placement),
-    away: &BTreeSet<NodeId>,
-) {
+fn provide(table: &mut Table, name: &str, options: DatabaseOptions, away: &BTreeSet<NodeId>) {
     if table.keyspace(name).is_some() {
         return;
     }
-    match table.create_keyspace(name, KeyspaceSettings::strong(table.usual_n(), durability)) {
-        Ok(id) => {
-            if placement == Placement::Together {
-                table.give_home(id, away);
-            }
-            log::info!("keyspace {}, {name:?}, is created for a Redis database", id.0);
-        }
+    let new = table.new_keyspace(name, KeyspaceChoice::database(Some(options)));
+    match table.add_keyspace(name, new, away) {
+        Ok(id) => log::info!("keyspace {}, {name:?}, is created for a Redis database", id.0),
         Err(error) => log::warn!("the keyspace of a Redis database cannot be created: {error}"),
     }
 }

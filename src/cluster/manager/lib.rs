@@ -169,7 +169,7 @@ struct QueuedChanges {
     keyspaces: Vec<KeyspaceChange>,
     commands: Vec<(ReplyAddress, ClusterCommand)>,
     /// Requests to finish an upgrade.
-    levels: Vec<(ReplyAddress, Level)>,
+    levels: Vec<(ReplyAddress, io::Finish)>,
     /// The machines that members have named.
     machines: BTreeMap<NodeId, String>,
     /// Leaving members that have handed everything over.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use gtstore_protocol::limits::MEMBERS_MAX;
 use gtstore_protocol::limits::members::{MESH_MEMBERS_MAX, REPORT_MS};
 use gtstore_protocol::mutant::{Mutant, Planted};
-use gtstore_protocol::ring::{Level, Member, MemberState, Table, check_descent};
+use gtstore_protocol::ring::{DatabaseOptions, Level, Member, MemberState, Table, check_descent};
 use gtstore_protocol::types::{ConnId, DiskUuid, Epoch, Incarnation, Instant, NodeId, Now, Room};
 use gtstore_protocol::wire::manager::{Capacity, Join, ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::{Vitals, decode_table};
@@ -232,7 +232,8 @@ impl Manager {
                 self.note_drained(now.mono, conn, epoch, &keyspaces);
             }
             NodeToManager::WantKeyspace { name, durability, placement } => {
-                self.note_wanted(now.mono, conn, name, (durability, placement.unwrap_or_default()));
+                let options = DatabaseOptions { durability, placement: placement.unwrap_or_default() };
+                self.note_wanted(now.mono, conn, name, options);
             }
             NodeToManager::WantFlush { keyspace, .. } => out.push(flush::flushed(conn, keyspace, false)),
             NodeToManager::WantSeal { keyspace, name } => self.note_seal(now.mono, conn, keyspace, name, out),

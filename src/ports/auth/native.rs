@@ -260,8 +260,10 @@ fn permit_activity(caller: &Caller, ask: &Ask) -> Result<(), Refusal> {
 /// Authorizes an operator's request. Finishing an upgrade is audited, and so is reading the audit trail of keys.
 pub fn permit_operator(caller: &Caller, request: &OperatorRequest) -> Result<(), Refusal> {
     match request {
-        OperatorRequest::Release | OperatorRequest::RoundTrips => caller.permit("status", &[Need::Login]),
-        OperatorRequest::FinishUpgrade(level) => caller
+        OperatorRequest::Release | OperatorRequest::RoundTrips | OperatorRequest::DatabaseOptions => {
+            caller.permit("status", &[Need::Login])
+        }
+        OperatorRequest::FinishUpgrade { level, .. } => caller
             .permit("cluster", &[Need::Role(Role::Cluster)])
             .map(|()| caller.changed_cluster("cluster", format!("finish the upgrade to level {level}"))),
         OperatorRequest::Audit { trail, .. } => {

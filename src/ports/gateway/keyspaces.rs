@@ -11,7 +11,7 @@ use gtstore_protocol::client::{Error, KeyspaceInfo, Target};
 use gtstore_protocol::http::{Method, Request, Response};
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::ring::{
-    Conflict, Durability, Edit, KeyspaceSettings, LimitsChoice, LostPops, Reads, SettingsChoice, Table,
+    Conflict, Durability, Edit, KeyspaceChoice, LimitsChoice, SettingsChoice, Table,
 };
 use gtstore_protocol::text::size;
 use gtstore_protocol::types::Epoch;
@@ -40,13 +40,10 @@ pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> An
             })
         }
         None if method == Method::Put => {
-            let (choice, limits, lost_pops, reads) = choices(&mut params)?;
+            let choice = choices(&mut params)?;
             change(params, move |table| {
-                let settings = choice.over(KeyspaceSettings::majority(choice.n.unwrap_or(table.usual_n())));
-                KeyspaceCall::create(table, &name, settings)?
-                    .limited(limits)?
-                    .with_lost_pops(lost_pops)?
-                    .with_reads(reads)
+                let settings = table.new_keyspace(&name, choice).settings;
+                KeyspaceCall::create(table, &name, settings)?.with_details(choice)
             })
         }
         None if method == Method::Delete => {
@@ -69,22 +66,23 @@ pub(super) fn keyspace(request: &Request, path: &[u8], mut params: Params) -> An
             change(params, move |table| KeyspaceCall::edit(table, &name, &Edit::Place(placement)))
         }
         Some(_) => {
-            let (choice, limits, lost_pops, reads) = choices(&mut params)?;
+            let choice = choices(&mut params)?;
             change(params, move |table| {
-                KeyspaceCall::set(table, &name, choice)?
-                    .limited(limits)?
-                    .with_lost_pops(lost_pops)?
-                    .with_reads(reads)
+                KeyspaceCall::set(table, &name, choice.settings)?.with_details(choice)
             })
         }
     }
 }
 
 /// What a query says of a keyspace, except for its placement.
-type Choices = (SettingsChoice, LimitsChoice, Option<LostPops>, Option<Reads>);
-
-fn choices(params: &mut Params) -> Result<Choices, Response> {
-    Ok((choice(params)?, limits(params)?, params.parsed("lost_pops")?, params.parsed("reads")?))
+fn choices(params: &mut Params) -> Result<KeyspaceChoice, Response> {
+    Ok(KeyspaceChoice {
+        settings: choice(params)?,
+        limits: limits(params)?,
+        placement: None,
+        lost_pops: params.parsed("lost_pops")?,
+        reads: params.parsed("reads")?,
+    })
 }
 
 fn choice(params: &mut Params) -> Result<SettingsChoice, Response> {

@@ -23,8 +23,9 @@ pub(super) fn upgrade(request: &Request, mut params: Params) -> Answered {
         }
         Method::Post => {
             let level = params.parsed("level")?.ok_or_else(|| wrong("the parameter level is missing"))?;
+            let keeps_durability = params.parsed("keep_durability")?.unwrap_or(false);
             params.finish()?;
-            if_joined(move |contact| finish(contact, Level(level)))
+            if_joined(move |contact| finish(contact, Level(level), keeps_durability))
         }
         Method::Put | Method::Delete | Method::Options | Method::Other => {
             Err(other_method("this route takes GET and POST", "GET, HEAD, POST"))
@@ -32,8 +33,8 @@ pub(super) fn upgrade(request: &Request, mut params: Params) -> Answered {
     }
 }
 
-fn finish(contact: Contact, level: Level) -> Answered {
-    run(upgrade::finish(contact, Some(level)), |outcome| match outcome {
+fn finish(contact: Contact, level: Level, keeps_durability: bool) -> Answered {
+    run(upgrade::finish(contact, Some(level), keeps_durability), |outcome| match outcome {
         Ok(finished) => respond(finished.json()),
         Err(Unfinished::Unavailable(why)) if Objection::read(&why) == Objection::NotYet => {
             Err(problem(503, "not_yet", &why))

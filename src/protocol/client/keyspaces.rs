@@ -6,8 +6,8 @@
 
 use super::{Answer, Call, Error, ErrorKind, Outcome, Target};
 use crate::ring::{
-    Edit, Keyspace, KeyspaceError, KeyspaceLimits, KeyspaceSettings, Level, LimitsChoice, LostPops,
-    Placement, Reads, SEAL_LIFTED, SettingsChoice, Table,
+    Edit, Keyspace, KeyspaceChoice, KeyspaceError, KeyspaceLimits, KeyspaceSettings, Level, LimitsChoice,
+    LostPops, Placement, Reads, SEAL_LIFTED, SettingsChoice, Table,
 };
 use crate::types::{Epoch, KeyspaceId};
 use crate::wire::client::{ClientReply, ClientRequest, Reason, v1};
@@ -207,8 +207,14 @@ impl KeyspaceCall {
         Self::edit(table, name, &edit(choice.over(base)))
     }
 
+    /// Also sets the limits, the lost pops and the reads of `choice`. A placement takes a call of its own, since it may
+    /// have to wait for moves.
+    pub fn with_details(self, choice: KeyspaceChoice) -> Result<Self, Error> {
+        self.limited(choice.limits)?.with_lost_pops(choice.lost_pops)?.with_reads(choice.reads)
+    }
+
     /// Also sets these limits. A creation fails if the keyspace already exists with different limits.
-    pub fn limited(mut self, choice: LimitsChoice) -> Result<Self, Error> {
+    fn limited(mut self, choice: LimitsChoice) -> Result<Self, Error> {
         let [present, wanted] = [self.details.limits, choice.over(self.details.limits)];
         wanted.permit(self.keyspace.id, self.level).map_err(refusal)?;
         if self.purpose == Purpose::Repeat && wanted != present {
@@ -223,7 +229,7 @@ impl KeyspaceCall {
 
     /// Also sets what becomes of lost pops, if `choice` says. A creation fails if the keyspace already exists with the
     /// other setting.
-    pub fn with_lost_pops(mut self, choice: Option<LostPops>) -> Result<Self, Error> {
+    fn with_lost_pops(mut self, choice: Option<LostPops>) -> Result<Self, Error> {
         let [present, wanted] = [self.details.lost_pops, choice.unwrap_or(self.details.lost_pops)];
         wanted.check(self.keyspace.id, self.level).map_err(refusal)?;
         if self.purpose == Purpose::Repeat && wanted != present {
@@ -239,7 +245,7 @@ impl KeyspaceCall {
 
     /// Also sets how reads are answered, if `choice` says. A creation fails if the keyspace already exists with the
     /// other setting.
-    pub fn with_reads(mut self, choice: Option<Reads>) -> Result<Self, Error> {
+    fn with_reads(mut self, choice: Option<Reads>) -> Result<Self, Error> {
         let [present, wanted] = [self.details.reads, choice.unwrap_or(self.details.reads)];
         wanted.check(self.keyspace.id, self.level).map_err(refusal)?;
         if self.purpose == Purpose::Repeat && wanted != present {

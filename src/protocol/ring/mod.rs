@@ -19,8 +19,8 @@ pub use changes::{Ages, Changes};
 pub use databases::{DATABASE_NAMES, database_number};
 pub use hash::{HASH_SLOTS, hash_slot, sector_of, sector_of_slot, tag_beside, tag_for_slot, tag_of};
 pub use keyspaces::{
-    Edit, KeyspaceError, KeyspaceLimits, KeyspaceState, LimitsChoice, Loss, LostCopies, LostPops, Reads,
-    SEAL_LIFTED, SectorSet, SettingsChoice, WhenFull,
+    DatabaseOptions, Edit, KeyspaceChoice, KeyspaceError, KeyspaceLimits, KeyspaceState, LimitsChoice, Loss,
+    LostCopies, LostPops, NewKeyspace, Reads, SEAL_LIFTED, SectorSet, SettingsChoice, WhenFull,
 };
 pub(crate) use leaders::Choice;
 pub use leaders::Leaders;

@@ -4,10 +4,10 @@
 //! A refusal is a `ClientReply::Error`, as for other requests of clients.
 
 use super::activity::Ask;
-use super::field::{Clipped, List, Max};
+use super::field::{Clipped, List, Max, Plain, Trailing};
 use super::layout::{enums, messages, structs};
 use crate::limits::{MEMBERS_MAX, TEXT_BYTES_MAX};
-use crate::ring::Level;
+use crate::ring::{DatabaseOptions, Level};
 use crate::types::{NodeId, WallMs};
 use bytes::Bytes;
 
@@ -24,7 +24,11 @@ pub enum OperatorRequest {
     RoundTrips,
     /// For the manager: raise the cluster's level to this one. Once a table with it is durable, the reply is
     /// `ClientReply::TableIsCurrent` with that table's epoch.
-    FinishUpgrade(Level),
+    FinishUpgrade {
+        level: Level,
+        /// What the finish is to leave as it is. A manager of level 12 reads only `None`.
+        kept: Option<Kept>,
+    },
     /// Get the next lines of an audit trail that are not older than `since`. Without a cursor, start at the beginning.
     Audit {
         trail: Trail,
@@ -36,6 +40,8 @@ pub enum OperatorRequest {
     Survivor,
     /// Ask what the server's clients are doing. The reply is an [`ActivityReply`](super::activity::ActivityReply).
     Activity(Box<Ask>),
+    /// For a node: its options for new Redis databases. Sent only from level 13 on.
+    DatabaseOptions,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -47,6 +53,14 @@ pub enum OperatorReply {
     Diagnostics(Diagnostics),
     /// The name of the latest such node since the manager has started; empty if there was none.
     Survivor(String),
+    DatabaseOptions(DatabaseOptions),
+}
+
+/// A setting that the finish of an upgrade would change, and that the operator wants to keep.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Kept {
+    /// The durability `os` of Redis databases.
+    Durability,
 }
 
 /// The program that a server runs.
@@ -129,12 +143,13 @@ pub struct Warning {
 messages! {
     OperatorRequest {
         0xf0 => Release,
-        0xf1 => FinishUpgrade(level),
+        0xf1 => FinishUpgrade { level, kept: Trailing<Plain> },
         0xf2 => Audit { trail, since, after },
         0xf3 => Diagnostics,
         0xbc => Activity(ask),
         0xfd => RoundTrips,
         0xee => Survivor,
+        0x3e => DatabaseOptions,
     }
     OperatorReply {
         0xf4 => Release(release),
@@ -142,11 +157,13 @@ messages! {
         0xf6 => Diagnostics(diagnostics),
         0xfe => RoundTrips(peers: List<MEMBERS_MAX>),
         0xef => Survivor(name: Clipped<TEXT_BYTES_MAX>),
+        0x3f => DatabaseOptions(options),
     }
 }
 
 structs! {
     Release { version: Clipped<TEXT_BYTES_MAX>, level_max, level }
+    DatabaseOptions { durability, placement }
     AuditCursor { file, offset }
     AuditPage { lines: Max<AUDIT_PAGE_BYTES_MAX>, next, has_gap }
     Diagnostics {
@@ -156,5 +173,6 @@ structs! {
 }
 
 enums! {
+    Kept, "kept setting" { 1 => Durability }
     Trail, "audit trail" { 1 => Changes, 2 => Cluster, 3 => Refusals, 4 => Keys }
 }

@@ -268,8 +268,13 @@ impl Driver for Process {
                 server.tell_activity(requester, *ask, None);
                 None
             }
-            Event::FinishUpgrade { conn, request, level } => {
-                Some(Input::Upgrade(UpgradeInput::Finish { conn, request, level }))
+            Event::FinishUpgrade { conn, request, finish } => {
+                Some(Input::Upgrade(UpgradeInput::Finish { conn, request, finish }))
+            }
+            Event::DatabaseOptions { conn, request } => {
+                server
+                    .tell_operator((conn, request), Err("only a node has options for databases".to_owned()));
+                None
             }
             Event::Opened { conn, hello } if hello.role == Role::Manager => return self.linked(server, conn),
             Event::Received { conn, role: Role::Manager, frame } => return self.heard(server, conn, frame),

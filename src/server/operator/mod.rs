@@ -11,12 +11,13 @@ use crate::{logging, settings};
 use audit_pages::{Done, Job};
 use gtstore_access::admin::{AccessReply, Refusal};
 use gtstore_access::search::Search;
+use gtstore_manager::io::Finish;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ConnId, NodeId, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::client::ClientReply;
 use gtstore_protocol::wire::frame::Frame;
-use gtstore_protocol::wire::operator::{Diagnostics, OperatorReply, OperatorRequest, Release};
+use gtstore_protocol::wire::operator::{Diagnostics, Kept, OperatorReply, OperatorRequest, Release};
 use std::env::consts::{ARCH, OS};
 
 impl Server {
@@ -25,9 +26,11 @@ impl Server {
         let Frame { kind, request, body } = frame;
         let reply =
             match OperatorRequest::decode(kind, body).inspect_err(|error| self.reject(conn, error)).ok()? {
-                OperatorRequest::FinishUpgrade(level) => {
-                    return Some(Event::FinishUpgrade { conn, request, level });
+                OperatorRequest::FinishUpgrade { level, kept } => {
+                    let finish = Finish { level, keeps_durability: kept == Some(Kept::Durability) };
+                    return Some(Event::FinishUpgrade { conn, request, finish });
                 }
+                OperatorRequest::DatabaseOptions => return Some(Event::DatabaseOptions { conn, request }),
                 OperatorRequest::RoundTrips => return Some(Event::RoundTrips { conn, request }),
                 OperatorRequest::Activity(ask) => return Some(Event::Activity((conn, request), ask)),
                 OperatorRequest::Release => Ok(OperatorReply::Release(Release {
@@ -91,7 +94,11 @@ impl Server {
     }
 
     /// Sends a reply or an error to an operator. A closed connection is ignored.
-    fn tell_operator(&mut self, (conn, request): (ConnId, RequestId), reply: Result<OperatorReply, String>) {
+    pub(crate) fn tell_operator(
+        &mut self,
+        (conn, request): (ConnId, RequestId),
+        reply: Result<OperatorReply, String>,
+    ) {
         match reply {
             Ok(reply) => self.net.send(conn, request, &reply),
             Err(text) => self.net.send(conn, request, &ClientReply::Error(text)),

@@ -135,7 +135,7 @@ impl ServeSettings {
     /// The durability of a Redis database that is first used through this machine.
     #[must_use]
     pub fn redis_durability(&self) -> Durability {
-        if self.values.is(&table::REDIS_DURABILITY, "sync") { Durability::Sync } else { Durability::Os }
+        if self.values.is(&table::REDIS_DURABILITY, "os") { Durability::Os } else { Durability::Sync }
     }
 
     /// Whether the number of copies is given, and so is not for the command to choose.

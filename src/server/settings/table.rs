@@ -239,10 +239,10 @@ table! {
     REDIS_CLUSTER = node("redis-cluster", Choice(&["on", "off"]),
         "whether the node presents itself as part of a Redis Cluster. With off, it answers like a standalone Redis")
         .usually(Usual::Word("on"));
-    REDIS_DURABILITY = node("redis-durability", Choice(&["os", "sync"]),
-        "when a write counts as stored, in the Redis databases that are first used through this node: with `os` once \
-         the operating system has it, and with `sync` once it is synced to disk")
-        .usually(Usual::Word("os"));
+    REDIS_DURABILITY = node("redis-durability", Choice(&["sync", "os"]),
+        "when a write counts as stored, in the Redis databases that are first used through this node: with `sync` once \
+         it is synced to disk, and with `os`, which suits caches, once the operating system has it")
+        .usually(Usual::Word("sync"));
     REDIS_PLACEMENT = node("redis-placement", Choice(&["together", "spread"]),
         "where a Redis database that is first used through this node keeps its keys: `together` puts them all on the \
          same few nodes, and `spread` distributes them over all nodes")

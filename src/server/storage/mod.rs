@@ -48,6 +48,7 @@ use gtstore_protocol::wire::codec::DecodeError;
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::hello::{Hello, Role};
 use gtstore_protocol::wire::manager::ManagerToNode;
+use gtstore_protocol::wire::operator::OperatorReply;
 use gtstore_protocol::wire::peer::{PeerReply, PeerRequest};
 use links::{Line, Links, own_id};
 use managers::Managers;
@@ -236,6 +237,11 @@ impl Driver for Process<'_> {
             }
             Event::Activity(requester, ask) => {
                 server.tell_activity(requester, *ask, Some(&mut self.node));
+                None
+            }
+            Event::DatabaseOptions { conn, request } => {
+                let reply = OperatorReply::DatabaseOptions(self.settings.redis.databases);
+                server.tell_operator((conn, request), Ok(reply));
                 None
             }
             Event::FinishUpgrade { conn, request, .. } => {

@@ -8,7 +8,7 @@ use gtstore_net::{clock, random};
 use gtstore_ports::redis::session::{self, Order, SentinelOptions, Sessions};
 use gtstore_ports::redis::{self, Usage, run};
 use gtstore_protocol::limits::NODE_PORT;
-use gtstore_protocol::ring::{Durability, Placement};
+use gtstore_protocol::ring::{DatabaseOptions, Durability, Placement};
 use gtstore_protocol::text::host_of;
 use gtstore_protocol::types::ClientId;
 use std::net::SocketAddr;
@@ -26,8 +26,7 @@ const SENTINEL_PORT_OFFSET: u16 = 19_000;
 pub(super) struct Settings {
     port: Port,
     advertise: Option<Addr>,
-    durability: Durability,
-    placement: Placement,
+    pub(super) databases: DatabaseOptions,
     order: Order,
     clients_max: usize,
     is_cluster: bool,
@@ -55,15 +54,17 @@ impl Settings {
             clients_max: values.number(&table::REDIS_MAX_CLIENTS).unwrap_or(0) as usize,
             port: Port::of(values, &table::REDIS, native)?,
             advertise: values.addr(&table::ADVERTISE_REDIS),
-            durability: if values.is(&table::REDIS_DURABILITY, "sync") {
-                Durability::Sync
-            } else {
-                Durability::Os
-            },
-            placement: if values.is(&table::REDIS_PLACEMENT, "spread") {
-                Placement::Spread
-            } else {
-                Placement::Together
+            databases: DatabaseOptions {
+                durability: if values.is(&table::REDIS_DURABILITY, "os") {
+                    Durability::Os
+                } else {
+                    Durability::Sync
+                },
+                placement: if values.is(&table::REDIS_PLACEMENT, "spread") {
+                    Placement::Spread
+                } else {
+                    Placement::Together
+                },
             },
             order: if values.is(&table::REDIS_ORDER, "slot") { Order::Slot } else { Order::All },
         };
@@ -174,22 +175,18 @@ impl Redis {
             net.allow_guests(bound);
         }
         let chance = || random::id().map_err(|error| format!("no random numbers: {error}"));
-        let (durability, order, pid) = (settings.durability, settings.order, std::process::id());
+        let DatabaseOptions { durability, placement } = settings.databases;
         let options = session::Options {
             bound: bound.unwrap_or(SocketAddr::from(([0; 4], 0))),
             addr: addr.clone().unwrap_or_default(),
             durability,
-            order,
+            order: settings.order,
             is_cluster: settings.is_cluster,
             sentinel: SentinelOptions { names, bound: sentinel, needs_login },
-            pid,
+            pid: std::process::id(),
             run_id: chance()?,
         };
-        let runner = run::Runner::new(run::Options {
-            id: ClientId(chance()?),
-            durability,
-            placement: settings.placement,
-        });
+        let runner = run::Runner::new(run::Options { id: ClientId(chance()?), durability, placement });
         let usage = Usage { cpu_us: process::cpu_us, resident_bytes: process::resident_bytes };
         let port = redis::Port::new(Sessions::new(options, clock::mono()), runner, usage);
         Ok(Self { port, bound, sentinel, addr, sentinel_addr })

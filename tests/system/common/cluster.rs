@@ -51,17 +51,24 @@ impl Cluster {
         Self::made(nodes, rep, sectors, manager_args, &[])
     }
 
-    /// One that the previous release has made, and whose upgrade is not finished.
+    /// One whose servers all keep their files below `parent`.
+    pub fn in_dir(parent: &Path, nodes: usize, rep: usize) -> Self {
+        Self::unstarted_in(tempfile::tempdir_in(parent).unwrap(), rep, SECTORS, &[]).started(nodes, &[])
+    }
+
+    /// One that the first release has made, and whose upgrade is not finished.
     pub fn at_old_level(nodes: usize, rep: usize) -> Self {
-        let mut cluster = Self::unstarted(rep, SECTORS, &[]);
+        Self::at_level(Level::OLDEST, nodes, rep)
+    }
+
+    /// One that the release of this level has made, and whose upgrade is not finished.
+    pub fn at_level(level: Level, nodes: usize, rep: usize) -> Self {
+        let cluster = Self::unstarted(rep, SECTORS, &[]);
         let table = Table::new(new_cluster_id(random::id().unwrap()), rep as u8, SECTORS as u16);
-        let bytes = encode_table(&Table { level: Level::OLDEST, ..table });
+        let bytes = encode_table(&Table { level, ..table });
         std::fs::create_dir_all(&cluster.manager.dir).unwrap();
         std::fs::write(cluster.manager.dir.join("table"), bytes).unwrap();
-        cluster.start_all();
-        (0..nodes).for_each(|_| cluster.add_node(&[]));
-        cluster.settle();
-        cluster
+        cluster.started(nodes, &[])
     }
 
     /// A closed one, with certificates of its own authority. Its stores log in as the administrator.
@@ -94,17 +101,23 @@ impl Cluster {
     }
 
     fn made(nodes: usize, rep: usize, sectors: usize, manager_args: &[&str], node_args: &[&str]) -> Self {
-        let mut cluster = Self::unstarted(rep, sectors, manager_args);
-        cluster.start_all();
+        Self::unstarted(rep, sectors, manager_args).started(nodes, node_args)
+    }
+
+    fn started(mut self, nodes: usize, node_args: &[&str]) -> Self {
+        self.start_all();
         for _ in 0..nodes {
-            cluster.add_node(node_args);
+            self.add_node(node_args);
         }
-        cluster.settle();
-        cluster
+        self.settle();
+        self
     }
 
     fn unstarted(rep: usize, sectors: usize, manager_args: &[&str]) -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        Self::unstarted_in(tempfile::tempdir().unwrap(), rep, sectors, manager_args)
+    }
+
+    fn unstarted_in(dir: TempDir, rep: usize, sectors: usize, manager_args: &[&str]) -> Self {
         let (rep_arg, sectors_arg) = (rep.to_string(), sectors.to_string());
         let args = [&["--rep", &rep_arg, "--sectors", &sectors_arg], manager_args].concat();
         let manager = Server::manager(&dir.path().join("manager"), &args);

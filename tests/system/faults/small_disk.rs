@@ -48,6 +48,40 @@ impl FailingDisk {
     }
 }
 
+/// An ext4 with a journal, which can lose power.
+pub struct PoweredDisk {
+    pub mounted: SmallDisk,
+}
+
+impl PoweredDisk {
+    pub fn new() -> Option<Self> {
+        let disk = Self { mounted: SmallDisk { dir: tempfile::tempdir().unwrap() } };
+        File::create(disk.image()).unwrap().set_len(IMAGE_BYTES).unwrap();
+        run(&["mkfs.ext4", "-q"], &disk.image())?;
+        disk.mount().map(|()| disk)
+    }
+
+    /// The image lies under the mount point, so that it is removed with it.
+    fn image(&self) -> PathBuf {
+        self.mounted.dir.path().join("image")
+    }
+
+    fn mount(&self) -> Option<()> {
+        run(&["mount", "-o", "loop", self.image().to_str().unwrap()], self.mounted.dir.path())
+    }
+
+    /// Discards all that has not reached the device, and mounts it again. No process may have a file open on it.
+    pub fn cut_power(&self) {
+        // This is EXT4_IOC_SHUTDOWN without a flush of the journal. Rust needs unsafe code for that call.
+        let stop = "import fcntl, os, struct, sys\n\
+                    fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack('I', 2))";
+        let path = self.mounted.dir.path();
+        assert!(Command::new("python3").args(["-c", stop]).arg(path).status().unwrap().success());
+        assert!(Command::new("umount").arg(path).status().unwrap().success());
+        self.mount().unwrap();
+    }
+}
+
 /// Runs a command with a path as its last word. None, and a line that says so, if it fails.
 fn run(words: &[&str], path: &Path) -> Option<()> {
     let why = match Command::new(words[0]).args(&words[1..]).arg(path).output() {
@@ -79,6 +113,10 @@ impl SmallDisk {
         run(&["btrfs", "quota", "rescan", "--wait-norescan"], disk.dir.path())?;
         run(&["btrfs", "qgroup", "limit", &bytes.to_string()], disk.dir.path())?;
         Some(disk)
+    }
+
+    pub fn path(&self) -> &Path {
+        self.dir.path()
     }
 
     pub fn node_dir(&self) -> PathBuf {

@@ -11,7 +11,7 @@ use std::process::Command;
 
 impl Server {
     /// Makes a node that has ended see another boot id at its next start. All else in its identity stays.
-    pub(super) fn reboot(&self) {
+    pub fn reboot(&self) {
         let path = self.dir.join("identity");
         let mut identity = Identity::decode(&std::fs::read(&path).unwrap().into()).unwrap();
         identity.boot_id ^= 1;

@@ -112,7 +112,7 @@ fn a_queue_is_consumed_while_other_nodes_write_both_its_lists_without_pause() {
 
 #[test]
 fn a_database_is_created_once_by_its_first_use_and_needs_the_manager_only_for_that() {
-    let mut cluster = Cluster::with_node_args(3, 3, &["--redis-durability", "sync"]);
+    let mut cluster = Cluster::new(3, 3);
     let mut clients = clients(&mut cluster);
     std::thread::scope(|scope| {
         for client in &mut clients {

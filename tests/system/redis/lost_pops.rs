@@ -36,8 +36,8 @@ fn lost_pops(cluster: &Cluster, name: &str) -> Value {
 fn lost_pops_are_chosen_on_the_command_line_and_over_http() {
     let mut cluster = Cluster::new(1, 1);
     assert!(!keyspace(&cluster, "list").contains("Lost pops"));
-    assert!(keyspace(&cluster, "create redis-1 --strong").ends_with("sync, returns lost pops)"));
-    assert!(keyspace(&cluster, "create redis-2 --strong --lost-pops drop").ends_with("sync)"));
+    assert!(keyspace(&cluster, "create redis-1 --strong").ends_with("sync, together, returns lost pops)"));
+    assert!(keyspace(&cluster, "create redis-2 --strong --lost-pops drop").ends_with("sync, together)"));
     keyspace(&cluster, "create plain --strong");
     keyspace(&cluster, "create jobs --strong --lost-pops return --max-bytes 1GiB --placement together");
     let all = ["redis-1", "redis-2", "plain", "jobs"].map(|name| lost_pops(&cluster, name));

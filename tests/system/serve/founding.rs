@@ -19,7 +19,7 @@ fn three_machines_make_a_secure_cluster_in_any_order_of_starts_and_of_names() {
         said.after("Redis URL").trim(),
         format!("redis://default:PASSWORD@{}", machines.redis_addr(2))
     );
-    said.after("Redis writes do not wait for the disk");
+    said.after("Redis writes wait for the disk");
     assert_eq!(std::fs::read_to_string(said.after("CA file").trim()).unwrap(), machines.ask("certs ca"));
     assert_eq!(machines.redis(1).ask("SET greeting hello"), "OK");
     assert_eq!(machines.ask("get greeting -k redis-0 -o plain"), "hello\n");

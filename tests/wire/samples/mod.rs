@@ -131,8 +131,17 @@ family!(HistoryMessage { Letter });
 family!(ActivityReply { Told });
 family!(BackupRequest { Greet, Hold, Mark, Check, Release, Read, End });
 family!(BackupReply { Time, Done, Unchanged, Page, Refused });
-family!(OperatorRequest { Release, RoundTrips, FinishUpgrade, Audit, Diagnostics, Survivor, Activity });
-family!(OperatorReply { Release, RoundTrips, Audit, Diagnostics, Survivor });
+family!(OperatorRequest {
+    Release,
+    RoundTrips,
+    FinishUpgrade,
+    Audit,
+    Diagnostics,
+    Survivor,
+    Activity,
+    DatabaseOptions
+});
+family!(OperatorReply { Release, RoundTrips, Audit, Diagnostics, Survivor, DatabaseOptions });
 family!(RelayRequest { Redis });
 family!(RelayReply { Redis });
 family!(WatchRequest { Next, NextDigests, End });

@@ -22,7 +22,7 @@ clusterKey: {existingSecret: "", key: cluster-key}
 # Whether clients must use TLS. They always may, and the pods always use it among themselves.
 requireTls: false
 
-# Any settings of `gtstore serve --help`, such as {redis-durability: sync, redis-sentinel: [mymaster, jobs]}.
+# Any settings of `gtstore serve --help`, such as {redis-max-clients: 20000, redis-sentinel: [mymaster, jobs]}.
 # A pod ignores a name that it does not know, and warns of it in its log.
 settings: {}
 

@@ -11,7 +11,7 @@
 use super::{MANAGER, OPERATOR, What, World};
 use crate::process::{ProcId, Running};
 use gtstore_engine::{FileName, Manifest, Storage, replace};
-use gtstore_manager::io::{Input, UpgradeInput};
+use gtstore_manager::io::{Finish, Input, UpgradeInput};
 use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::types::{ConnId, RequestId};
 use gtstore_protocol::version::new_cluster_id;
@@ -124,9 +124,9 @@ impl World {
         }
         for proc in servers {
             if matches!(self.procs[proc.0].running, Running::Manager(_)) && !self.is_old(proc) {
-                let finish =
-                    UpgradeInput::Finish { conn: OPERATOR, request: RequestId(0), level: Level::NEWEST };
-                self.tell_manager(proc, Input::Upgrade(finish));
+                let finish = Finish { level: Level::NEWEST, keeps_durability: false };
+                let input = UpgradeInput::Finish { conn: OPERATOR, request: RequestId(0), finish };
+                self.tell_manager(proc, Input::Upgrade(input));
             }
         }
         let pause_us = self.rng.range(STEP_US.0, STEP_US.1);

@@ -161,7 +161,7 @@ impl Target {
         self.table = self.store.table(Asked::Any)?;
         self.check(database)?;
         let is_new = self.table.keyspace(&self.keyspace(database)).is_none();
-        if is_new && let Err(failure) = create_database(&mut self.store, &self.table, database) {
+        if is_new && let Err(failure) = create_database(&mut self.store, database) {
             // A Redis client that selects this database also creates its keyspace, and may have just done so. So the
             // failure is ignored if the keyspace exists now.
             let keyspace = self.keyspace(database);

@@ -1,9 +1,11 @@
-//! Tests that a strong keyspace's change to `sync` is reported as done only once every owner has stored it.
+//! Tests that a strong keyspace's change to `sync` is reported as done only once every owner has stored it,
+//! and which databases the finish of an upgrade changes to `sync`.
 
 use super::bench::Bench;
 use super::*;
+use crate::io::{Finish, UpgradeInput};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{Durability, Edit};
+use gtstore_protocol::ring::{Durability, Edit, KeyspaceLimits, Level, WhenFull};
 
 const JOBS: KeyspaceId = KeyspaceId::FIRST_STRONG;
 
@@ -63,4 +65,32 @@ fn while_an_owner_is_away_only_the_change_to_os_is_made() {
     let error = set(&mut bench, Durability::Sync, &[1, 2]).unwrap();
     assert_eq!(Objection::read(&error), Objection::NotYet, "{error}");
     assert_eq!(bench.manager.table().keyspaces[&JOBS].settings.durability, Durability::Os);
+}
+
+/// Finishes the upgrade of a cluster whose keyspaces all have `os`, and returns the names of those that then sync.
+fn synced_by_the_finish(keeps_durability: bool) -> Vec<String> {
+    let mut bench = Bench::new(3);
+    let table = &mut bench.manager.table;
+    table.level = Level::TWELVE;
+    for name in ["redis-0", "redis-1", "redis-200", "jobs"] {
+        table.create_keyspace(name, KeyspaceSettings::strong(2, Durability::Os)).unwrap();
+    }
+    let limits = KeyspaceLimits { when_full: WhenFull::Evict, ..KeyspaceLimits::DEFAULT };
+    table.limits.insert(table.keyspace("redis-1").unwrap().0, limits);
+    for node in 1..=3 {
+        bench.tell(Input::Upgrade(UpgradeInput::Speaks { conn: ConnId(node), level: Level::NEWEST }));
+    }
+    let finish = Finish { level: Level::NEWEST, keeps_durability };
+    bench.tell(Input::Upgrade(UpgradeInput::Finish { conn: ConnId(99), request: RequestId(1), finish }));
+    bench.pass(1000);
+    let table = bench.manager.table();
+    assert_eq!(table.level, Level::NEWEST);
+    let synced = table.keyspaces.iter().filter(|(id, _)| table.has_become_synced(**id));
+    synced.map(|(_, keyspace)| keyspace.name.clone()).collect()
+}
+
+#[test]
+fn the_finish_syncs_the_databases_that_do_not_evict_unless_the_operator_declines() {
+    assert_eq!(synced_by_the_finish(false), ["redis-0", "redis-200"]);
+    assert_eq!(synced_by_the_finish(true), [""; 0]);
 }

@@ -8,6 +8,7 @@
 //! cannot see any old data that is still on disk. The manager applies these rules to its table. Clients first try them
 //! on a copy of the table, to learn which kind of error a refusal would be.
 
+mod choice;
 mod durability;
 mod limits;
 mod loss;
@@ -17,6 +18,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 
+pub use choice::{DatabaseOptions, KeyspaceChoice, NewKeyspace};
 pub use limits::{KeyspaceLimits, LimitsChoice, WhenFull};
 pub use loss::{Loss, LostCopies, SectorSet};
 pub use pops::LostPops;
@@ -26,6 +28,7 @@ pub use state::{KeyspaceState, SEAL_LIFTED};
 use super::{Conflict, Durability, Keyspace, KeyspaceSettings, Level, NameError, Placement, Revision, Table};
 use crate::limits::{FLUSH_DRAINING_MAX, FLUSH_IDS_MAX, KEYSPACE_IDS_MAX, KEYSPACES_MAX, REPLICAS_MAX};
 use crate::types::{Epoch, KeyspaceId, NodeId};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// A change of an existing keyspace. Repeating it has no further effect.
@@ -156,7 +159,33 @@ impl Table {
         name: &str,
         settings: KeyspaceSettings,
     ) -> Result<KeyspaceId, KeyspaceError> {
-        let (settings, is_strong) = settings.resolved();
+        self.add_keyspace(name, self.with_defaults(name, settings), &BTreeSet::new())
+    }
+
+    /// Completes the settings of a request to create a keyspace, which has no field for the others.
+    #[must_use]
+    pub fn with_defaults(&self, name: &str, settings: KeyspaceSettings) -> NewKeyspace {
+        let choice = KeyspaceChoice {
+            settings: SettingsChoice { strong: settings.resolved().1, ..SettingsChoice::default() },
+            // A manager of level 12 creates every such keyspace spread, and clients must foresee what it does.
+            placement: (self.level < Level::THIRTEEN).then_some(Placement::Spread),
+            ..KeyspaceChoice::default()
+        };
+        NewKeyspace { settings, ..self.new_keyspace(name, choice) }
+    }
+
+    /// Like [`create_keyspace`](Self::create_keyspace), with all settings given. A keyspace that is kept together
+    /// avoids the owners that are `away`.
+    ///
+    /// # Errors
+    /// As for [`create_keyspace`](Self::create_keyspace).
+    pub fn add_keyspace(
+        &mut self,
+        name: &str,
+        new: NewKeyspace,
+        away: &BTreeSet<NodeId>,
+    ) -> Result<KeyspaceId, KeyspaceError> {
+        let (settings, is_strong) = new.settings.resolved();
         if is_strong && settings.durability == Durability::Memory {
             let text = "a strong keyspace needs the disk: its durability is sync or os";
             return Err(KeyspaceError::Invalid(text.to_owned()));
@@ -173,8 +202,11 @@ impl Table {
             return Err(KeyspaceError::Limit(text));
         }
         let id = self.unused_id(is_strong)?;
+        self.set_lost_pops(id, new.lost_pops)?;
         self.keyspaces.insert(id, Keyspace { name: name.to_owned(), settings });
-        self.set_default_lost_pops(id, name);
+        if new.placement == Placement::Together {
+            self.give_home(id, away);
+        }
         Ok(id)
     }
 

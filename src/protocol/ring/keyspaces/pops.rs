@@ -4,7 +4,7 @@
 //! keyspace through renames and flushes.
 
 use super::KeyspaceError;
-use crate::ring::{Keyspace, Level, Table};
+use crate::ring::{Level, Table};
 use crate::types::KeyspaceId;
 use std::fmt;
 
@@ -37,14 +37,6 @@ impl LostPops {
     }
 }
 
-impl Keyspace {
-    /// Whether a keyspace of this name holds one of Redis' numbered databases, if it is strong.
-    #[must_use]
-    pub fn is_database_name(name: &str) -> bool {
-        crate::ring::database_number(name).is_some()
-    }
-}
-
 impl Table {
     /// Whether a keyspace takes back a popped element that may not have reached its client. That is true only of a
     /// strong keyspace that is not deleted, and only from level 12 on.
@@ -60,7 +52,7 @@ impl Table {
         if self.returns_pops(id) { LostPops::Return } else { LostPops::Drop }
     }
 
-    /// Changes the setting of a keyspace that exists. It is no revision, since the name keeps its meaning and requests
+    /// Changes the setting of a keyspace. It is no revision, since the name keeps its meaning and requests
     /// in flight keep their quorums.
     pub(super) fn set_lost_pops(&mut self, id: KeyspaceId, lost_pops: LostPops) -> Result<(), KeyspaceError> {
         lost_pops.check(id, self.level)?;
@@ -69,13 +61,6 @@ impl Table {
             LostPops::Return => self.returning.insert(id),
         };
         Ok(())
-    }
-
-    /// Gives a new keyspace its default: a numbered Redis database returns lost pops if the level allows it.
-    pub(super) fn set_default_lost_pops(&mut self, id: KeyspaceId, name: &str) {
-        if Keyspace::is_database_name(name) && LostPops::Return.check(id, self.level).is_ok() {
-            self.returning.insert(id);
-        }
     }
 }
 

@@ -50,7 +50,7 @@ export function upgradeCard({ level, step, advice, cautions, servers }) {
     rows,
     cautions.map((text) => notice("warn", withNames(text))),
     isUnderWay && notice("info", withNames(advice)),
-    finishes && el("div.buttons", null, actionButton("Finish", () => finish(newest), ".main", `${newest}`)),
+    finishes && el("div.buttons", null, actionButton("Finish", () => finish(newest, cautions), ".main", `${newest}`)),
   );
 }
 
@@ -62,12 +62,13 @@ function serverNames(servers) {
   return [managers && counted(managers, "manager"), ids.length && named].filter(Boolean).join("; ");
 }
 
-/** @param {number} level */
-async function finish(level) {
+/** @param {number} level @param {string[]} cautions */
+async function finish(level, cautions) {
   const isAgreed = await confirmAction({
     title: "Finish the upgrade?",
     effect: `This turns on the new release's features. After that no server can go back to the earlier release, and the
       only way back is a backup from before.`,
+    details: cautions.map((text) => notice("warn", text)),
     command: "gtstore cluster upgrade --finish",
     verb: "Finish the upgrade",
   });
