@@ -52,7 +52,7 @@ struct Remainder {
 
 /// `DELETE /v1/keys?prefix=P&cursor=C`, or with `all=true` instead of a prefix.
 pub(super) fn delete(now: Now, request: &Request, mut params: Params) -> Answered {
-    upload::refuse_body_and_conditions(request)?;
+    upload::refuse_body(request)?;
     let (options, after) = (params.key_options(Use::Writes)?, take_cursor(&mut params)?);
     let (prefix, all) = (take_prefix(&mut params), params.parsed("all")?.unwrap_or(false));
     params.finish()?;

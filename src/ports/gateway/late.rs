@@ -1,104 +1,57 @@
-//! Keeps a write that was delayed in transit from replacing newer writes: `X-GTStore-Sent`, and `If-Match` in an
-//! eventual keyspace.
+//! Keeps a write that was delayed in transit from replacing newer writes: `X-GTStore-Sent`.
 //!
-//! The key is read first, and the write is refused if the key has changed. The two steps are not atomic, so writes that
-//! are in flight together still have no order. Atomic conditions need a strong keyspace: see `strong`.
+//! The key is read first, and the write is refused if the key has changed since it was sent. That orders a late write
+//! behind those that have ended, and not the writes that are in flight together. Conditions do that: see `strong`.
 
 use super::keys::entry;
 use super::params::KeyOptions;
-use super::problem::{UNMET, failed, problem, wrong};
-use super::{Answered, Next, tags};
-use bytes::Bytes;
+use super::problem::{failed, problem, wrong};
+use super::{Answered, Next};
 use gtstore_admin::limits::CLOCK_OFFSET_MS_MAX;
-use gtstore_protocol::client::{Call, Entry, Error};
-use gtstore_protocol::http::{Header, Method, Request, Response};
+use gtstore_protocol::client::{Call, Error};
+use gtstore_protocol::http::{Header, Request, Response};
 use gtstore_protocol::limits::REQUEST_TTL_MS;
 use gtstore_protocol::types::{Key, WallMs};
 use gtstore_protocol::version::Context;
 
-/// What a write expects of its key's current state.
-pub(super) struct Expected {
-    /// `X-GTStore-Sent`: the key must not have been written after this time.
-    sent: Option<WallMs>,
-    /// `If-Match`: the key must have one of these entity tags.
-    tags: Option<Bytes>,
-}
+/// The time at which a write was sent, if it names one.
+#[derive(Clone, Copy)]
+pub(super) struct Sent(Option<WallMs>);
 
-impl Expected {
-    /// Reads `X-GTStore-Sent` and `If-Match`. Refuses a write that was sent longer ago than its timeout. The key may
-    /// have been deleted since and its tombstone dropped, so a read could not show that the write is outdated.
+impl Sent {
+    /// Reads `X-GTStore-Sent`. Refuses a write that was sent longer ago than its timeout. The key may have been deleted
+    /// since and its tombstone dropped, so a read could not show that the write is outdated.
     pub(super) fn of(request: &Request, options: &KeyOptions, now: WallMs) -> Result<Self, Response> {
-        let sent =
-            request.header(Header::Sent).map(|text| time_of_sending(&text, options, now)).transpose()?;
-        let tags = request
-            .list(Header::IfMatch)
-            .filter(|list| tags::has_dots(list) && request.header(Header::IfNoneMatch).is_none());
-        Ok(Self { sent, tags: tags.map(|list| Bytes::copy_from_slice(&list)) })
+        request.header(Header::Sent).map(|text| time_of_sending(&text, options, now)).transpose().map(Self)
     }
 
-    /// Whether `If-Match` is checked here, and not by a strong keyspace.
-    pub(super) fn has_tags(&self) -> bool {
-        self.tags.is_some()
-    }
-
-    /// Calls `write` if the key is as expected. `write` gets the context of an eventual key's values, if those were
-    /// read.
+    /// Calls `write` unless the key has been written since. `write` gets the context of an eventual key's values, if
+    /// those were read.
     pub(super) fn then(
         self,
         key: Key,
         options: KeyOptions,
         write: impl FnOnce(Key, KeyOptions, Option<Context>) -> Answered + Send + 'static,
     ) -> Answered {
-        if self.sent.is_none() && self.tags.is_none() {
-            return write(key, options, None);
-        }
-        Next::ask(
-            Call::Get { item: options.to_read(key.clone()) },
-            options.timeout_ms,
-            move |_, _, outcome| {
-                let found = outcome.and_then(entry).map_err(|error| {
-                    failed(&Error {
-                        text: format!("the key was not read, so not changed: {}", error.text),
-                        ..error
-                    })
-                })?;
-                self.check(&found)?;
-                let is_eventual_value = !found.values.is_empty() && found.context.version().is_none();
-                write(key, options, is_eventual_value.then_some(found.context))
-            },
-        )
-    }
-
-    fn check(&self, found: &Entry) -> Result<(), Response> {
-        let matches =
-            |list: &Bytes| !found.values.is_empty() && tags::matches_strongly(list, &tags::of_entry(found));
-        if self.tags.as_ref().is_some_and(|list| !matches(list)) {
-            return Err(problem(412, UNMET, "the key has another ETag, or no value; nothing was changed"));
-        }
-        let written = found.context.stamp.wall();
-        match self.sent.filter(|&sent| written > sent) {
-            None => Ok(()),
-            Some(sent) => {
-                let later_ms = written.0 - sent.0;
+        let Self(Some(sent)) = self else { return write(key, options, None) };
+        let read = Call::Get { item: options.to_read(key.clone()) };
+        Next::ask(read, options.timeout_ms, move |_, _, outcome| {
+            let found = outcome.and_then(entry).map_err(|error| {
+                failed(&Error {
+                    text: format!("the key was not read, so not changed: {}", error.text),
+                    ..error
+                })
+            })?;
+            let later_ms = found.context.stamp.wall().0.saturating_sub(sent.0);
+            if later_ms > 0 {
                 let text =
                     format!("the key was written {later_ms} ms after X-GTStore-Sent; nothing was changed");
-                Err(problem(412, "superseded", &text))
+                return Err(problem(412, "superseded", &text));
             }
-        }
+            let is_eventual_value = !found.values.is_empty() && found.context.version().is_none();
+            write(key, options, is_eventual_value.then_some(found.context))
+        })
     }
-}
-
-/// Refuses `X-GTStore-Sent` on a change whose route would ignore the header.
-pub(super) fn check_route(request: &Request, path: &[u8]) -> Result<(), Response> {
-    let is_fine = match request.method {
-        Method::Get | Method::Head | Method::Options | Method::Other => true,
-        Method::Put | Method::Delete => path.starts_with(b"/v1/kv/"),
-        Method::Post => false,
-    };
-    if is_fine || request.header(Header::Sent).is_none() {
-        return Ok(());
-    }
-    Err(wrong("X-GTStore-Sent works only with PUT and DELETE of /v1/kv/KEY; nothing was done"))
 }
 
 fn time_of_sending(text: &[u8], options: &KeyOptions, now: WallMs) -> Result<WallMs, Response> {

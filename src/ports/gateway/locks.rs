@@ -28,7 +28,7 @@ pub(super) fn lock(request: &Request, name: Key, mut params: Params) -> Answered
             "POST takes a lock, PUT renews it, and DELETE releases it; GET /v1/kv/NAME shows its holder";
         return Err(other_method(text, "POST, PUT, DELETE"));
     }
-    upload::refuse_body_and_conditions(request)?;
+    upload::refuse_body(request)?;
     let keyspace: String = params.parsed("keyspace")?.unwrap_or_default();
     let (item, timeout_ms) = (KeyOptions::of(&keyspace).to_write(name), params.timeout_ms()?);
     if request.method == Method::Delete {

@@ -10,7 +10,7 @@ use super::repair::repair;
 use super::upgrade::upgrade;
 use super::{
     Answered, Gateway, Next, access, activity, admin, batch, checkup, cluster, deletion, erasures, guard,
-    keys, keyspaces, kv, late, listing, locks, metrics, moves, pace, targets, transactions, ui, watch,
+    keys, keyspaces, kv, listing, locks, metrics, moves, pace, strong, targets, transactions, ui, watch,
 };
 use Handler::{Bare, OfKey, Plain, Raw};
 use Methods::{Own, Post, Probe, Read};
@@ -231,7 +231,7 @@ pub(super) fn begin(
     let right = found.map(|(route, _)| (route.path, if is_read { route.read_need } else { route.need }));
     caller.take_if(|_| matches!(right, Some((_, Need::Nothing))));
     caller.as_deref().map_or(Ok(()), |caller| access::admit(caller, now.mono, request, &path, right))?;
-    late::check_route(request, &path)?;
+    strong::refuse_ignored(request, &path)?;
     let params = Params::of(&query);
     let Some((route, rest)) = found else { return params.and(Err(no_route())) };
     let rest = path.slice_ref(rest);

@@ -8,7 +8,7 @@ use super::problem::{failed, json_problem, other_method, wrong};
 use super::{Answered, Next, upload};
 use gtstore_admin::json::{json_effect, object, refusal};
 use gtstore_protocol::client::{Answer, Call, Error, Intent, Item};
-use gtstore_protocol::http::{Header, Request, Response};
+use gtstore_protocol::http::{Header, Method, Request, Response};
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::text::json_bytes;
 use gtstore_protocol::types::Key;
@@ -36,10 +36,29 @@ pub(super) fn condition(request: &Request) -> Result<Option<Condition>, Response
     condition.map(Some).ok_or_else(|| {
         wrong(
             "a write takes one of If-Match: \"VERSION\", If-Match: *, If-None-Match: * and X-GTStore-Context; \
-             an eventual keyspace takes the last, or If-Match with an ETag of its own; make a strong one with \
-             `gtstore keyspace create NAME --strong`",
+             an eventual keyspace takes only the last, because it cannot check a condition atomically; make a strong \
+             one with `gtstore keyspace create NAME --strong`",
         )
     })
+}
+
+/// Refuses a change with a header that its route would ignore, although the client relies on it as a condition.
+pub(super) fn refuse_ignored(request: &Request, path: &[u8]) -> Result<(), Response> {
+    if !matches!(request.method, Method::Put | Method::Post | Method::Delete) {
+        return Ok(());
+    }
+    let has = |header| request.header(header).is_some();
+    let is_for_key = path.starts_with(b"/v1/kv/");
+    let why = if has(Header::IfUnmodifiedSince) {
+        "no request takes If-Unmodified-Since; use If-Match in a strong keyspace"
+    } else if has(Header::Sent) && (!is_for_key || request.method == Method::Post) {
+        "X-GTStore-Sent works only with PUT and DELETE of /v1/kv/KEY"
+    } else if !is_for_key && [Header::IfMatch, Header::IfNoneMatch, Header::Context].into_iter().any(has) {
+        "only a change of /v1/kv/KEY takes If-Match, If-None-Match or X-GTStore-Context"
+    } else {
+        return Ok(());
+    };
+    Err(wrong(&format!("{why}; nothing was done")))
 }
 
 /// Parses an entity tag. Its quotes are optional, because shells remove them.

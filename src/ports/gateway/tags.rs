@@ -35,7 +35,7 @@ impl Conditions {
 }
 
 /// Whether an `If-Match` list names this tag. Quotes are optional, because shells remove them.
-pub(super) fn matches_strongly(list: &[u8], tag: &str) -> bool {
+fn matches_strongly(list: &[u8], tag: &str) -> bool {
     items(list).any(|listed| [tag, tag.trim_matches('"'), "*"].iter().any(|form| form.as_bytes() == listed))
 }
 
@@ -56,11 +56,6 @@ pub(super) fn of_entry(entry: &Entry) -> String {
 /// The tag of a strong key.
 pub(super) fn of_version(version: u64) -> String {
     format!("\"{version}\"")
-}
-
-/// Whether a list has the tag of an eventual key. A dot has a colon, and a version has none.
-pub(super) fn has_dots(list: &[u8]) -> bool {
-    list.contains(&b':')
 }
 
 fn items(list: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -41,15 +41,11 @@ pub(super) fn require_length(request: &Request) -> Result<(), Response> {
     Err(Response { closes: true, ..problem(411, "length_required", what) })
 }
 
-/// Refuses a body or a condition in a request that takes neither. Ignoring a keyspace that is named in the body, or an
-/// `If-Match`, would change keys that the client did not mean.
-pub(super) fn refuse_body_and_conditions(request: &Request) -> Result<(), Response> {
+/// Refuses a body in a request that takes none. Ignoring a keyspace that is named in the body would change keys that
+/// the client did not mean.
+pub(super) fn refuse_body(request: &Request) -> Result<(), Response> {
     if !request.body.is_empty() {
         return Err(wrong("this request takes no body: its parameters belong in the query"));
-    }
-    if [Header::IfMatch, Header::IfNoneMatch, Header::Context].iter().any(|&it| request.header(it).is_some())
-    {
-        return Err(wrong("this request takes no If-Match, If-None-Match or X-GTStore-Context"));
     }
     Ok(())
 }

@@ -36,6 +36,8 @@ pub enum Header {
     IfNoneMatch,
     /// An entity tag that must still match.
     IfMatch,
+    /// A condition on the time of the last change, which is refused.
+    IfUnmodifiedSince,
     /// When the client sent a write, in milliseconds since 1970.
     Sent,
     /// The media types that the client reads.
@@ -56,7 +58,7 @@ pub enum Header {
 
 impl Header {
     /// Every variant, with its name in lower case.
-    const NAMES: [(Header, &str); 15] = [
+    const NAMES: [(Header, &str); 16] = [
         (Header::Host, "host"),
         (Header::Origin, "origin"),
         (Header::FetchSite, "sec-fetch-site"),
@@ -64,6 +66,7 @@ impl Header {
         (Header::Context, "x-gtstore-context"),
         (Header::IfNoneMatch, "if-none-match"),
         (Header::IfMatch, "if-match"),
+        (Header::IfUnmodifiedSince, "if-unmodified-since"),
         (Header::Sent, "x-gtstore-sent"),
         (Header::Accept, "accept"),
         (Header::LastEvent, "last-event-id"),

@@ -4,7 +4,7 @@ use super::{http, status};
 use crate::common::cluster::Cluster;
 use crate::common::wait_until;
 use gtstore_net::clock::Clock;
-use gtstore_protocol::ring::{Conflict, Durability};
+use gtstore_protocol::ring::Durability;
 
 /// The header of a write that is sent now. Returns once the clock has moved on, so that the next write is later.
 fn sent_now() -> String {
@@ -34,21 +34,5 @@ fn a_write_with_its_time_of_sending_replaces_nothing_newer() {
         assert_eq!(http.ask("DELETE", &key, "", b"").status, 200);
         assert_eq!(http.ask("PUT", &key, &late, b"late").status, 412);
         assert_eq!(http.get(&key).status, 404);
-    }
-}
-
-#[test]
-fn a_write_with_the_tag_of_an_eventual_key_replaces_only_that_value() {
-    let mut cluster = Cluster::new(3, 3);
-    cluster.create_keyspace("carts", Conflict::Siblings, Durability::Sync);
-    let mut http = http(&mut cluster.nodes[0]);
-    for key in ["/v1/kv/k", "/v1/kv/k?keyspace=carts"] {
-        assert_eq!(http.ask("PUT", key, "", b"first").status, 200);
-        let seen = format!("If-Match: {}\r\n", http.get(key).header("etag").unwrap());
-        assert_eq!(http.ask("PUT", key, &seen, b"second").status, 200);
-        for method in ["PUT", "DELETE"] {
-            assert_eq!(status(&http.ask(method, key, &seen, b"")), (412, "condition_failed".to_owned()));
-        }
-        assert_eq!(http.get(key).text(), "second");
     }
 }

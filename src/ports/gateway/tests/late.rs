@@ -1,6 +1,6 @@
 //! Conditions of reads, and of writes that may have been delayed.
 
-use super::{Bench, NONE, Node, ONE};
+use super::{Bench, NONE, ONE};
 use serde_json::Value;
 
 /// The status of a request for one key, and the code of an error.
@@ -27,19 +27,31 @@ fn a_read_heeds_both_conditions_in_any_number_of_lines() {
 }
 
 #[test]
-fn an_eventual_key_is_changed_only_if_it_still_has_the_tag() {
+fn the_tag_of_an_eventual_key_is_no_condition_for_a_write() {
     for method in ["PUT", "DELETE"] {
-        for (node, headers, status) in [
-            (ONE, "If-Match: \"1.1:1\"", 200),
-            (ONE, "If-Match: 1.1:1", 200),
-            (ONE, "If-Match: \"1.1:2\"", 412),
-            (Node::Holds(2), "If-Match: \"1.1:1\"", 412),
-            (Node::Holds(2), "If-Match: \"1.1:1+1.1:2\"", 200),
-            (NONE, "If-Match: \"1.1:1\"", 412),
-            (ONE, "If-Match: \"1.1:1\"\r\nIf-None-Match: *", 400),
-        ] {
-            assert_eq!(ask(&mut Bench::new(node), method, headers).0, status, "{method} {headers}");
+        for headers in ["If-Match: \"1.1:1\"", "If-Match: 1.1:1", "If-None-Match: \"1.1:1\"", "If-Match:"] {
+            let response = Bench::new(ONE).ask(&format!("{method} /v1/kv/k HTTP/1.1\r\n{headers}"), "");
+            assert_eq!(response.status, 400, "{method} {headers}");
+            assert!(String::from_utf8_lossy(&response.body).contains("--strong"), "{response:?}");
         }
+    }
+}
+
+#[test]
+fn no_change_ignores_a_condition() {
+    for (request, header) in [
+        ("POST /v1/batch", "If-Match: \"1\""),
+        ("POST /v1/txn", "If-None-Match: *"),
+        ("POST /v1/redis", "X-GTStore-Context: 00"),
+        ("DELETE /v1/keyspaces/carts", "If-Match: \"1\""),
+        ("PUT /v1/kv/k", "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT"),
+    ] {
+        let response = Bench::new(ONE).ask(&format!("{request} HTTP/1.1\r\n{header}"), "");
+        let (name, _) = header.split_once(':').unwrap();
+        assert!(
+            response.status == 400 && String::from_utf8_lossy(&response.body).contains(name),
+            "{response:?}"
+        );
     }
 }
 

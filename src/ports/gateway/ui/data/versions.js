@@ -1,4 +1,4 @@
-// Reads a key, and writes it without replacing a version that the user has not seen.
+// Reads a key, and writes it with the causal context of the versions that the user has seen.
 
 import { nodePhrase } from "../core/format.js";
 import { ask, get, refusalOf } from "../core/api.js";
@@ -20,7 +20,8 @@ export const identity = ({ version, versions }) => version ?? versions.map(({ do
 export const secondsLeft = ({ expires_ms: until }) =>
   until === null ? "" : `${Math.max(Math.ceil((until - clusterNow()) / 1000), 1)}`;
 
-/** Says what was done, or returns "" if the key has changed. A strong keyspace checks that atomically, by the context.
+/** Says what was done, or returns "" if the key is found to have changed. Only in a strong keyspace is the context a
+ * condition. In an eventual one, a write that comes between the read and this one is concurrent with it.
  * @param {Place} place @param {Change} change */
 export async function writeIfUnchanged(place, { base, body, ttl }) {
   const found = await read(place);
