@@ -102,8 +102,11 @@ fn refuse_unknown(fields: &Fields, head: &str, own: &[&str]) -> Result<(), Strin
 }
 
 fn keyspace(fields: &Fields) -> Result<String, &'static str> {
-    let name = fields.get("keyspace").map_or(Some(""), Value::as_str);
-    name.map(str::to_owned).ok_or("\"keyspace\" is not a string")
+    let Some(name) = fields.get("keyspace") else { return Ok(String::new()) };
+    name.as_str()
+        .filter(|name| !name.is_empty())
+        .map(str::to_owned)
+        .ok_or("\"keyspace\" is empty, or not a string")
 }
 
 /// An integer, or a string that holds one: many programs round numbers above 2^53.

@@ -65,6 +65,9 @@ fn parse_watch(given: &Arguments<'_>) -> Result<Command, Failure> {
 
 fn parse_mirror(given: &Arguments<'_>) -> Result<Command, Failure> {
     given.none()?;
+    if given.text("as").is_some_and(|name| name.is_empty()) {
+        return Err(Failure::usage_of("mirror", "--as is empty; name the copy, or leave the option out"));
+    }
     let asked = Mirror {
         to: given.text("to").ok_or_else(|| given.wrong())?,
         name: given.text("as"),

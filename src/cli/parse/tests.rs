@@ -230,6 +230,7 @@ fn a_number_or_name_beyond_its_limits_is_refused_with_the_limit() {
         ("get k --timeout-ms 60001", "--timeout-ms takes 1 to 60000 milliseconds"),
         ("get k --timeout-ms -1", "--timeout-ms takes 1 to 60000 milliseconds"),
         ("get k --keyspace=", "1 to 64"),
+        ("mirror --to standby --as=", "--as is empty"),
         (&long, "1 to 1024 bytes"),
     ] {
         let failure = refusal(line);

@@ -66,7 +66,7 @@ pub(super) fn follow(mut params: Params) -> Answered {
     let id = params
         .number("id", 0, u32::MAX)?
         .ok_or_else(|| wrong("it needs an id: a random number, the same in each poll"))?;
-    let keyspace = params.parsed::<String>("keyspace")?.filter(|name| !name.is_empty());
+    let keyspace = params.parsed::<String>("keyspace")?;
     let prefix = params.take("prefix").unwrap_or_default();
     params.finish()?;
     if prefix.len() > KEY_BYTES_MAX {

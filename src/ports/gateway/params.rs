@@ -56,6 +56,10 @@ impl Params {
             if all.iter().any(|pair| pair.0 == name) {
                 return Err(wrong(&format!("{} is there twice", quoted(&name))));
             }
+            // An empty name is more likely an unset variable than a wish for the default keyspace.
+            if name == "keyspace" && value.is_empty() {
+                return Err(wrong("keyspace is empty; name one, or leave the parameter out"));
+            }
             all.push((name, value));
         }
         Ok(Self { pairs: all })

@@ -27,6 +27,8 @@ const OFF: &str = "off";
 /// The keys of the file. `GTSTORE_` and a key in capitals is its environment variable.
 const KEYS: [&str; 8] =
     ["manager", "tls", "cluster_key_file", "member_name", "user", "password", "token", "allow_plain"];
+/// The variables that choose the cluster. An empty one is refused, since the default might be another cluster.
+const TARGETS: [&str; 2] = ["GTSTORE_MANAGER", "GTSTORE_CONFIG"];
 
 /// The values of `--tls`, `--cluster-key` and `--user`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -97,14 +99,17 @@ impl Config {
     /// # Errors
     /// A setting is malformed, or the file has a secret and others may read it.
     pub fn read() -> Result<Self, String> {
-        Self::read_from(dir(), variable)
+        Self::read_from(dir(), |name| std::env::var(name).ok())
     }
 
     fn read_from(dir: Option<PathBuf>, variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
+        if let Some(name) = TARGETS.into_iter().find(|name| variable(name).is_some_and(|it| it.is_empty())) {
+            return Err(format!("the environment's {name} is empty; give it a value, or unset it"));
+        }
         let mut config = Self::default();
         for key in KEYS {
             let name = variable_of(key);
-            if let Some(value) = variable(&name) {
+            if let Some(value) = variable(&name).filter(|value| !value.is_empty()) {
                 config
                     .environment
                     .set(key, value)
@@ -291,6 +296,14 @@ mod tests {
         assert_eq!(login(ANN, &[("GTSTORE_TOKEN", "ticket")], &usual).unwrap(), "ticket");
         assert_eq!(login(ANN, &[("GTSTORE_PASSWORD", "other")], &usual).unwrap(), "ann:other");
         assert_eq!(login(ANN, &[("GTSTORE_TOKEN", "ticket")], &bob).unwrap(), "bob:typed");
+    }
+
+    #[test]
+    fn an_empty_variable_never_chooses_the_default_cluster() {
+        for name in TARGETS {
+            assert!(login(ANN, &[(name, "")], &Choice::default()).unwrap_err().contains(name));
+        }
+        assert_eq!(login(ANN, &[("GTSTORE_TOKEN", "")], &Choice::default()).unwrap(), "ann:sesame");
     }
 
     #[test]

@@ -236,3 +236,15 @@ fn the_manual_has_the_table() {
         assert!(page == expected, "run GTSTORE_BLESS=1 cargo test -p gtstore-server settings");
     }
 }
+
+#[test]
+fn an_empty_variable_chooses_neither_a_directory_nor_a_cluster() {
+    for (server, name) in [
+        (Server::Node, "GTSTORE_NODE_DATA_DIR"),
+        (Server::Node, "GTSTORE_MANAGER"),
+        (Server::Manager, "GTSTORE_MANAGER_MANAGERS"),
+        (Server::Serve, "GTSTORE_SERVE_PEERS"),
+    ] {
+        assert!(values(server, "", &[(name, "")]).unwrap_err().contains(&format!("{name} is empty")));
+    }
+}

@@ -10,6 +10,10 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::PathBuf;
 
+/// The settings that say where a server keeps its data, and which cluster it belongs to. An empty variable is refused
+/// for these, and counts as unset for all others.
+const TARGETS: [&str; 4] = ["data-dir", "manager", "managers", "peers"];
+
 /// The given settings of one server, by name. A setting that is not given reads as its default.
 #[derive(Clone, Debug)]
 pub(crate) struct Values {
@@ -41,8 +45,12 @@ impl Values {
                 let text = flags.opt_str(setting.name).unwrap_or_else(|| "true".to_owned());
                 (text, Source::Flag, format!("--{}", setting.name))
             } else {
-                let set = |name: String| Some((variable(&name).filter(|text| !text.is_empty())?, name));
+                let counts = |text: &String| !text.is_empty() || TARGETS.contains(&setting.name);
+                let set = |name: String| Some((variable(&name).filter(counts)?, name));
                 let Some((text, name)) = setting.variables(server).find_map(set) else { continue };
+                if text.is_empty() {
+                    return Err(format!("the environment's {name} is empty; give it a value, or unset it"));
+                }
                 (text, Source::Variable(name.clone()), format!("the environment's {name}"))
             };
             let value = setting.kind.parse(&text).map_err(|why| format!("{label}: {why}"))?;

@@ -46,7 +46,7 @@ use plan::Plan;
 
 pub(super) fn post(gateway: &Gateway, now: Now, request: &Request, mut params: Params) -> Answered {
     let body = upload::body(request)?.clone();
-    let keyspace = params.parsed::<String>("keyspace")?.filter(|name| !name.is_empty());
+    let keyspace = params.parsed::<String>("keyspace")?;
     let keyspace = keyspace.unwrap_or_else(|| Database::default().keyspace().to_owned());
     params.finish()?;
     let (plan, is_node) = (Plan::parse(&body)?, gateway.options.holds_keys);

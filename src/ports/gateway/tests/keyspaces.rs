@@ -33,3 +33,19 @@ pub(super) const CASES: &[Case] = &[
     ("post", RENAME, "/v1/keyspaces/t/rename?to=u", "", MOCK, 404),
     ("post", RENAME, "/v1/keyspaces/s/rename?to=default", "", MOCK, 409),
 ];
+
+#[test]
+fn an_empty_name_never_stands_for_the_default_keyspace() {
+    let in_body = r#"{"then":[{"op":"delete","key":"k","keyspace":""}]}"#;
+    for (request, body) in [
+        ("DELETE /v1/keys?keyspace=&all=true", ""),
+        ("PUT /v1/kv/k?keyspace", "v"),
+        ("GET /v1/watch?prefix=&keyspace=", ""),
+        ("POST /v1/redis?keyspace=", r#"{"commands":[["FLUSHDB"]]}"#),
+        ("POST /v1/txn?keyspace=bank", in_body),
+    ] {
+        let response = Bench::new(ONE).ask(&format!("{request} HTTP/1.1"), body);
+        let is_told = String::from_utf8_lossy(&response.body).contains("is empty");
+        assert!(response.status == 400 && is_told, "{request}: {response:?}");
+    }
+}
