@@ -123,9 +123,8 @@ impl Restoring {
             if expiry.is_some_and(|at| at <= self.now) {
                 continue;
             }
-            // An expiry too far in the future to encode is treated as no expiry.
             let item = Item {
-                ttl_ms: expiry.and_then(WallMs::as_ttl),
+                ttl_ms: expiry.map(WallMs::as_ttl_ms),
                 ..Item::new(&self.destination.keyspace, entry.key.clone())
             };
             let call = match self.is_strong {

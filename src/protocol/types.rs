@@ -232,28 +232,39 @@ impl WallMs {
     /// answer their retries, so it is stored as a value that expired long ago.
     #[doc(hidden)]
     pub const DELETED: Self = Self(1);
-    /// If the top 16 bits of a write's `ttl_ms` have this value, the other 48 are an absolute expiry time. The wire
-    /// format and the client's structs have no room for another field. No real TTL collides: it would be 378 million
-    /// years.
-    const EXPIRY_TAG: u64 = 0xa5c3;
+    /// The end of time. It stands for every expiry beyond `i64::MAX`, which is the latest that Redis can name.
+    const END: Self = Self(u64::MAX);
+    /// A write's `ttl_ms` whose top bit is set is an absolute expiry time, XORed with this. The wire format and the
+    /// client's structs have no room for another field. No real TTL collides: it would be 292 million years. Servers up
+    /// to release 0.4.0 take a time after the year 10889 for such a TTL.
+    const EXPIRY_MASK: u64 = 0xa5c3 << 48;
 
-    /// The `ttl_ms` of a write whose value is to expire at exactly this time; `None` after the year 10889.
+    /// The `ttl_ms` of a write whose value is to expire at exactly this time.
     #[inline]
     #[doc(hidden)]
+    #[must_use]
+    pub fn as_ttl_ms(self) -> u64 {
+        if self.0 >> 63 == 0 { self.0 ^ Self::EXPIRY_MASK } else { Self::END.0 }
+    }
+
+    /// [`as_ttl_ms`](Self::as_ttl_ms), for a caller that may send a duration instead.
+    #[doc(hidden)]
+    #[must_use]
     pub fn as_ttl(self) -> Option<u64> {
-        (self.0 >> 48 == 0).then_some(Self::EXPIRY_TAG << 48 | self.0)
+        Some(self.as_ttl_ms())
     }
 
     /// The expiry of a value that is written at this time. `ttl_ms` is a duration, or the result of
-    /// [`as_ttl`](Self::as_ttl).
+    /// [`as_ttl_ms`](Self::as_ttl_ms).
     #[inline]
     #[doc(hidden)]
     pub fn expiry_after(self, ttl_ms: u64) -> Self {
-        if ttl_ms >> 48 == Self::EXPIRY_TAG {
+        if ttl_ms >> 63 == 1 && ttl_ms != Self::END.0 {
             // The times 0 and 1 are reserved for "never expires" and for a tombstone.
-            return Self((ttl_ms & (u64::MAX >> 16)).max(Self::DELETED.0 + 1));
+            return Self((ttl_ms ^ Self::EXPIRY_MASK).max(Self::DELETED.0 + 1));
         }
-        Self(self.0.saturating_add(ttl_ms))
+        let at = self.0.saturating_add(ttl_ms);
+        if at >> 63 == 0 { Self(at) } else { Self::END }
     }
 }
 
@@ -405,5 +416,26 @@ impl fmt::Display for Dot {
             return write!(f, "{}", self.seq);
         }
         write!(f, "{}.{}:{}", self.actor.node.0, self.actor.incarnation.0, self.seq)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_can_name_every_expiry_that_a_ttl_can_give() {
+        let (now, later) = (WallMs(1_800_000_000_000), WallMs(1_900_000_000_000));
+        let latest = i64::MAX.unsigned_abs();
+        for ttl_ms in [1, (1 << 48) - now.0, 922_337_203_685_000, latest - now.0, latest, u64::MAX] {
+            let expiry = now.expiry_after(ttl_ms);
+            assert!(expiry.0 >= now.0.saturating_add(ttl_ms), "{ttl_ms}");
+            assert_eq!(later.expiry_after(expiry.as_ttl_ms()), expiry, "{ttl_ms}");
+        }
+    }
+
+    #[test]
+    fn an_expiry_keeps_the_form_that_earlier_servers_know() {
+        assert_eq!(WallMs(0x1234_5678_9abc).as_ttl_ms(), 0xa5c3_1234_5678_9abc);
     }
 }

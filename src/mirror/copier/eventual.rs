@@ -166,7 +166,7 @@ impl Put {
                 target.fenced(&target.writing(self.key.clone(), &order), until)
             }
             Some(Version { value, expiry, .. }) => {
-                let item = Item { ttl_ms: expiry.and_then(WallMs::as_ttl), ..item };
+                let item = Item { ttl_ms: expiry.map(WallMs::as_ttl_ms), ..item };
                 Call::Put { item, value: value.clone(), context: None }
             }
             None => Call::Delete { item, context: None },

@@ -116,7 +116,7 @@ fn expiry(fields: &Map<String, Value>) -> Result<Option<u64>, &'static str> {
         (None, ttl_ms) => Ok(ttl_ms),
         (Some(_), Some(_)) => Err("it has both ttl_ms and expires_ms"),
         (Some(ms), None) => {
-            ms.as_u64().and_then(|ms| WallMs(ms).as_ttl()).map(Some).ok_or("its expires_ms is no time")
+            ms.as_u64().map(|ms| Some(WallMs(ms).as_ttl_ms())).ok_or("its expires_ms is no time")
         }
     }
 }

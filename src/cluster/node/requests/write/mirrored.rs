@@ -57,7 +57,7 @@ impl Mirrored {
             op: command.op,
             attempt: command.attempt,
             stamp: command.stamp.min(Stamp::at(self.until)),
-            ttl_ms: self.stored.as_ref().and_then(|stored| WallMs(stored.expiry_ms?).as_ttl()),
+            ttl_ms: self.stored.as_ref().and_then(|stored| Some(WallMs(stored.expiry_ms?).as_ttl_ms())),
             context: command.context.clone(),
             value: self.stored.as_ref().map(|stored| &stored.bytes[..]),
         }

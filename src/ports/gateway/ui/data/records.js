@@ -11,8 +11,8 @@ const KEY_BYTES_MAX = 1024;
 const VALUE_BYTES_MAX = 1 << 20;
 const LINE_LENGTH_MAX = 8 << 20;
 const CHUNK_BYTES = 256 << 10;
-/** The latest expiry that every kind of value can have, in the year 4199. */
-const EXPIRY_MS_MAX = 2 ** 46 - 1;
+/** The highest number that is still an expiry for Redis, whose times have 63 bits. */
+const EXPIRY_MS_MAX = 2 ** 63 - 1024;
 /** The first field that a record has counts. */
 const EXPIRY_UNITS_MS = { expires_ms: 1, expireat: 1000, ttl_ms: 1, pttl: 1, ttl: 1000 };
 const STREAM_WORDS = new Map([["ids", 4], ["group", 4], ["consumer", 3], ["pending", 6]]);
