@@ -1,6 +1,7 @@
 //! Decides which keyspace gets the keys of each Redis database in an imported file. It does no I/O.
 //!
-//! Equal keys of two databases would replace each other, so they share a keyspace only if the user asks for that.
+//! Database N goes to `redis-N`, where Redis clients look for it, unless the user has named a keyspace. Equal keys of
+//! two databases would replace each other, so they share that keyspace only if the user asks for it.
 
 use crate::options::Databases;
 use crate::output::joined;
@@ -46,6 +47,7 @@ pub(super) fn remember(databases: &mut BTreeSet<u64>, database: Option<u64>) {
 
 impl Router {
     pub(super) fn new(asked: Databases, is_named: bool) -> Self {
+        let asked = if asked == Databases::Unsaid && !is_named { Databases::Each } else { asked };
         Self { asked, is_named, found: BTreeSet::new(), others: BTreeSet::new() }
     }
 
@@ -67,12 +69,6 @@ impl Router {
     /// go to keyspaces of their own.
     pub(super) fn survey(&mut self, found: BTreeSet<u64>) -> Result<Vec<u64>, String> {
         self.found = found;
-        // If the user gave no option and there are several databases, each gets its own keyspace. The exception is when
-        // the other files have exactly one database. That one already goes into `default`, so it is too late to switch
-        // when a pipe, which could not be scanned in advance, brings a second database.
-        if self.asked == Databases::Unsaid && self.has_several() && !self.is_named && self.others.len() != 1 {
-            self.asked = Databases::Each;
-        }
         self.check()?;
         self.check_pick()?;
         let is_own = |&database: &u64| self.route_of(database) == Some(Route::Own(database));
@@ -82,8 +78,8 @@ impl Router {
     /// Where the next record goes; `None` if its database is left out.
     pub(super) fn route(&mut self, database: Option<u64>) -> Result<Option<Route>, String> {
         match (database, self.asked) {
-            (None, Databases::Unsaid | Databases::Merged) => Ok(Some(Route::Chosen)),
-            (None, Databases::One(_) | Databases::Each) => {
+            (None, Databases::Unsaid | Databases::Each | Databases::Merged) => Ok(Some(Route::Chosen)),
+            (None, Databases::One(_)) => {
                 Err("it names no database of Redis, so --database does not apply".to_owned())
             }
             (Some(database), _) => {
@@ -105,25 +101,14 @@ impl Router {
         }
     }
 
-    /// A note for the user if a database goes into `default`, where Redis clients do not look.
-    pub(super) fn note(&self) -> Option<String> {
-        let database = self.found.first().filter(|_| self.asked == Databases::Unsaid && !self.is_named)?;
-        Some(format!(
-            "its only database of Redis goes into the keyspace default; for Redis clients, --database all puts it \
-             into {}",
-            keyspace_of(*database)
-        ))
-    }
-
     fn check(&self) -> Result<(), String> {
         match self.asked {
             Databases::Unsaid if self.has_several() => Err(format!(
-                "{} keys in the databases {} of Redis, and equal ones would replace each other. Put each database \
-                 into its own redis-N with --database all{}, pick one with --database N, or put all into one \
-                 keyspace with --merge-databases",
+                "{} keys in the databases {} of Redis, and equal ones would replace each other. Leave out -k \
+                 to put each database into its own redis-N, pick one with --database N, or put all into the keyspace \
+                 with --merge-databases",
                 if self.others.is_empty() { "it has" } else { "it and the other files have" },
                 joined(self.all(), ", "),
-                if self.is_named { " and without -k" } else { "" }
             )),
             Databases::Each if self.found.len() > KEYSPACES_MAX => Err(format!(
                 "it has more databases than a cluster has keyspaces, {KEYSPACES_MAX}; pick one with --database N"
@@ -168,7 +153,9 @@ mod tests {
 
     #[test]
     fn one_database_goes_where_it_is_told() {
-        assert_eq!(routes(Databases::Unsaid, false, &[3]), Some(vec![Some(Chosen)]));
+        assert_eq!(routes(Databases::Unsaid, false, &[3]), Some(vec![Some(Own(3))]));
+        assert_eq!(routes(Databases::Unsaid, true, &[3]), Some(vec![Some(Chosen)]));
+        assert_eq!(Router::new(Databases::Unsaid, false).route(None), Ok(Some(Chosen)));
         assert_eq!(routes(Databases::Each, false, &[3]), Some(vec![Some(Own(3))]));
         assert_eq!(routes(Databases::One(3), true, &[0, 3]), Some(vec![None, Some(Chosen)]));
         assert_eq!(routes(Databases::One(3), false, &[0, 3]), Some(vec![None, Some(Own(3))]));
@@ -179,17 +166,17 @@ mod tests {
     #[test]
     fn the_databases_of_several_files_stay_apart_too() {
         let survey = |others: &[u64], found: u64| {
-            Router::new(Databases::Unsaid, false)
+            Router::new(Databases::Unsaid, true)
                 .among(others.iter().copied().collect())
                 .survey([found].into())
         };
-        assert_eq!((survey(&[0], 0), survey(&[0, 3], 0)), (Ok(vec![]), Ok(vec![0])));
+        assert_eq!(survey(&[0], 0), Ok(vec![]));
         assert!(survey(&[0], 3).unwrap_err().contains("other files have keys in the databases 0, 3"));
     }
 
     #[test]
     fn a_pipe_that_is_read_only_once_is_refused_at_its_second_database() {
-        let mut router = Router::new(Databases::Unsaid, false);
+        let mut router = Router::new(Databases::Unsaid, true);
         assert_eq!(router.route(Some(2)), Ok(Some(Chosen)));
         assert!(router.route(Some(0)).unwrap_err().contains("databases 0, 2"));
     }

@@ -3,7 +3,7 @@
 //! The thread queues what it finds, and waits while the queue is full. The import takes the whole queue at a time.
 
 use super::read::{Listener, Origin, read};
-use super::record::{Found, Record};
+use super::record::{Found, Notes, Record};
 use crate::limits::IMPORT_QUEUE_BYTES;
 use crate::options::Choices;
 use std::collections::{BTreeSet, VecDeque};
@@ -18,7 +18,7 @@ pub(super) enum Event {
     Checked(BTreeSet<u64>),
     Found(Found),
     /// The notes about the file, or why the rest of it cannot be read.
-    Ended(io::Result<Vec<String>>),
+    Ended(io::Result<Notes>),
 }
 
 /// A non-blocking source of events. Dropping it ends the thread at its next record.

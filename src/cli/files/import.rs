@@ -119,15 +119,15 @@ fn open(file: &str, position: &Arc<AtomicU64>) -> Result<(Origin, u64), Failure>
 }
 
 /// Scans the `regular` files (those that are not pipes) in advance, and returns the Redis databases that they have keys
-/// in. It does so only if the user has named several files and has not said where databases go. Fails if two databases
-/// would share a keyspace, so that this is noticed before anything is imported.
+/// in. It does so only if the user has named several files and a keyspace, and has not said where databases go. Fails
+/// if two databases would share that keyspace, so that this is noticed before anything is imported.
 fn survey<'a>(
     asked: &Import,
     regular: impl Iterator<Item = &'a str>,
     is_named: bool,
 ) -> Result<BTreeSet<u64>, Failure> {
     let mut all = BTreeSet::new();
-    if asked.files.len() < 2 || asked.choices.databases != Databases::Unsaid {
+    if !is_named || asked.files.len() < 2 || asked.choices.databases != Databases::Unsaid {
         return Ok(all);
     }
     for file in regular {
@@ -135,12 +135,9 @@ fn survey<'a>(
         let (name, choices) = (file.to_owned(), asked.choices.clone());
         // The import ends at a file that cannot be read, and says why when it gets there.
         let Ok(found) = interrupt::abandoning(move || databases_in(origin, &name, &choices))? else { break };
-        if is_named {
-            let mut router = Router::new(Databases::Unsaid, is_named).among(all.clone());
-            let refused =
-                |why: String| Failure::new(Exit::Usage, format!("nothing was imported: {file}: {why}"));
-            router.survey(found.clone()).map_err(refused)?;
-        }
+        let mut router = Router::new(Databases::Unsaid, is_named).among(all.clone());
+        let refused = |why: String| Failure::new(Exit::Usage, format!("nothing was imported: {file}: {why}"));
+        router.survey(found.clone()).map_err(refused)?;
         all.extend(found);
     }
     Ok(all)
@@ -153,6 +150,9 @@ impl<'a> Run<'a> {
         if asked.choices.databases == Databases::Each && !options.keyspace.is_empty() {
             let text = "--database all puts each database into its own redis-N, so leave out -k";
             return Err(Failure::usage_of("import", text));
+        }
+        if asked.choices.databases == Databases::Merged && options.keyspace.is_empty() {
+            return Err(Failure::usage_of("import", "--merge-databases needs a keyspace; name one with -k"));
         }
         let size_of = |file: &String| match file.as_str() {
             "-" => Ok(None),
@@ -235,10 +235,11 @@ impl<'a> Run<'a> {
             }
         };
         router.check_pick().map_err(|why| refused(why, count))?;
-        notes
-            .into_iter()
-            .chain(router.note())
-            .for_each(|note| self.say(format_args!("gtstore: {name}: {note}")));
+        notes.all.iter().for_each(|note| self.say(format_args!("gtstore: {name}: {note}")));
+        if notes.has_left_out && self.asked.choices.value.is_none() && !self.asked.choices.takes_row {
+            self.say(format_args!("gtstore: {name}: not all of its data is imported"));
+            self.tally.exit.get_or_insert(Exit::Usage);
+        }
         self.databases = router.all();
         self.done_bytes += bytes;
         Ok(())

@@ -63,7 +63,16 @@ pub(super) struct Sink<'a> {
     database: Option<u64>,
     /// How often each note was made.
     notes: BTreeMap<String, u64>,
+    has_left_out: bool,
     unfinished: Option<Unfinished>,
+}
+
+/// What the user should know about a file that has been read.
+#[derive(PartialEq, Eq, Debug)]
+pub(super) struct Notes {
+    pub(super) all: Vec<String>,
+    /// Whether a note names data that is in no record.
+    pub(super) has_left_out: bool,
 }
 
 /// A collection of which more slices are to come.
@@ -155,7 +164,7 @@ impl Slicer {
 impl<'a> Sink<'a> {
     /// Creates a sink that passes each record to `take`. An error from `take` ends the reading.
     pub(super) fn new(take: &'a mut dyn FnMut(Found) -> io::Result<()>) -> Self {
-        Self { take, count: 0, database: None, notes: BTreeMap::new(), unfinished: None }
+        Self { take, count: 0, database: None, notes: BTreeMap::new(), has_left_out: false, unfinished: None }
     }
 
     /// Says which database of Redis the next records are from.
@@ -254,10 +263,16 @@ impl<'a> Sink<'a> {
         }
     }
 
+    /// Records a note about data that is in no record, so that the import does not pass for complete.
+    pub(super) fn leave_out(&mut self, text: &str) {
+        self.has_left_out = true;
+        self.note(text);
+    }
+
     /// The notes, each with its count.
-    pub(super) fn into_notes(self) -> Vec<String> {
+    pub(super) fn into_notes(self) -> Notes {
         let told = |(text, count)| if count == 1 { text } else { format!("{text} ({count} times)") };
-        self.notes.into_iter().map(told).collect()
+        Notes { all: self.notes.into_iter().map(told).collect(), has_left_out: self.has_left_out }
     }
 }
 

@@ -52,7 +52,8 @@ fn databases_go_into_one_keyspace_only_if_they_are_merged_or_one_is_picked() {
 
     says(import_piped(&cluster, "-k default --database 0"), 0, "imported 4 values");
     says(run(&cluster, &["get", "k"], ""), 0, "zero");
-    says(import_piped(&cluster, "--merge-databases"), 0, "1 record repeats an earlier key");
+    says(import_piped(&cluster, "--merge-databases"), 2, "name one with -k");
+    says(import_piped(&cluster, "-k default --merge-databases"), 0, "1 record repeats an earlier key");
     says(run(&cluster, &["get", "k"], ""), 0, "three");
 }
 

@@ -146,7 +146,7 @@ impl Table {
             let is_data = |cells: &Vec<Vec<u8>>| !is_empty(cells) && self.header.as_ref() != Some(cells);
             if line < self.first_line {
                 if cells.is_ok_and(|cells| cells.iter().filter(|cell| !cell.is_empty()).count() > 1) {
-                    sink.note(
+                    sink.leave_out(
                         "a row of several cells was skipped as a title; --no-header may take it for data",
                     );
                 }
@@ -178,6 +178,11 @@ impl Table {
             let (count, width, separator) = (cells.len(), self.width, self.dialect.separator());
             return Err(format!("it has {count} cells, not {width}: a cell with a {separator} needs quotes"));
         }
+        if cells.iter().enumerate().any(|(column, cell)| !self.uses(column) && !cell.is_empty()) {
+            sink.leave_out(
+                "further cells of a row were left out; --value picks a column, and --row stores all",
+            );
+        }
         let is_guess = self.header.is_none() && self.dialect != Dialect::Pairs(Backslash::Escapes);
         if is_guess && value.eq_ignore_ascii_case(b"value") {
             sink.note("a row that looks like a header was taken for data; --header skips the first row");
@@ -196,6 +201,12 @@ impl Table {
         let value =
             if self.value.is_some() { self.text_of(value, sink)? } else { self.json_of(cells, sink)? };
         Ok(Record { lifetime, ..Record::new(self.text_of(key, sink)?, value) })
+    }
+
+    fn uses(&self, column: usize) -> bool {
+        column == self.key
+            || self.value.is_none_or(|value| value == column)
+            || self.lifetime.is_some_and(|(lifetime, _)| lifetime == column)
     }
 
     /// Whether a number like `3.600` may mean 3600. Spreadsheets separate cells by semicolons where the comma is the
@@ -281,11 +292,8 @@ impl Table {
         text += &format!(", a header, keys in {}, {}", name(self.key), values(&name));
         let lifetime = self.lifetime.map(|(column, _)| column);
         text.extend(lifetime.map(|column| format!(", TTLs in {}", name(column))));
-        let is_used = |column: usize| {
-            column == self.key || self.value.is_none_or(|value| value == column) || Some(column) == lifetime
-        };
         let unused =
-            listed(header.iter().take(self.width).enumerate().filter(|at| !is_used(at.0)).map(|at| at.1));
+            listed(header.iter().take(self.width).enumerate().filter(|at| !self.uses(at.0)).map(|at| at.1));
         if unused.is_empty() { text } else { format!("{text}, leaving out {unused}") }
     }
 }

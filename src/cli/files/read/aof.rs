@@ -146,7 +146,7 @@ impl<'a> Manifest<'a> {
         let is_base = |part: &&String| part.ends_with(".rdb") && self.directory.join(part).is_file();
         let way_out = match self.parts.iter().filter(is_base).find(|part| self.is_all_in(part)) {
             Some(base) => format!(
-                "All its data is in the base file, so import that alone:\n  gtstore import {} --database all",
+                "All its data is in the base file, so import that alone:\n  gtstore import {}",
                 word(Some(&self.directory.join(base)))
             ),
             None => {

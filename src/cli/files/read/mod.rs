@@ -2,8 +2,7 @@
 //!
 //! Input that can be read twice is checked to its end first, so that a refused file yields no record. That applies to
 //! regular files, and to pipes that end within their first megabyte. A longer Redis snapshot in a pipe is copied to a
-//! temporary file, unless the user has said where its databases go, because the keyspace then depends on how many
-//! databases it has.
+//! temporary file for that, unless the user has said which of its databases go where.
 
 pub(super) mod aof;
 mod detect;
@@ -19,7 +18,7 @@ use super::compression::Compression;
 use super::databases::remember;
 use super::formats::Plan;
 use super::formats::input::{Chunks, Input, Sample};
-use super::record::{Found, Sink};
+use super::record::{Found, Notes, Sink};
 use crate::options::{Charset, Choices, Databases, FileFormat};
 use crate::output::joined;
 use aof::Standing;
@@ -54,7 +53,7 @@ pub(super) fn read(
     name: &str,
     choices: &Choices,
     listener: &mut dyn Listener,
-) -> io::Result<Vec<String>> {
+) -> io::Result<Notes> {
     let standing = aof::check_path(name)?;
     let mut source = origin.open()?;
     let reading = Reading::detect(&mut source, name, standing, choices)?;
@@ -73,8 +72,9 @@ pub(super) fn read(
         reading.check(chunks, listener)?;
         source = copy.open()?;
     }
-    let notes = reading.run(source.into_chunks(), &mut |found| listener.found(found))?;
-    Ok(doubt.into_iter().chain(likeness).chain(notes).collect())
+    let mut notes = reading.run(source.into_chunks(), &mut |found| listener.found(found))?;
+    notes.all.splice(..0, doubt.into_iter().chain(likeness));
+    Ok(notes)
 }
 
 /// The Redis databases in which a file has keys. Only a format that can name a database is read to its end.
@@ -141,7 +141,7 @@ impl Reading {
         Ok(databases)
     }
 
-    fn run(&self, chunks: Chunks, take: &mut dyn FnMut(Found) -> io::Result<()>) -> io::Result<Vec<String>> {
+    fn run(&self, chunks: Chunks, take: &mut dyn FnMut(Found) -> io::Result<()>) -> io::Result<Notes> {
         let mut sink = Sink::new(take);
         self.plan.read(&mut Input::new(encoding::decoded(chunks, self.charset), self.line_end), &mut sink)?;
         sink.end_collection()?;

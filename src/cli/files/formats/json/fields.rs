@@ -126,15 +126,17 @@ impl Fields {
             Writer::Any => {
                 let read = [&self.key, &self.value, &self.key_base64, &self.value_base64].map(String::as_str);
                 if !read.into_iter().chain(LIFETIME_FIELDS.map(|field| field.0)).any(|name| member.is(name)) {
-                    sink.note(&format!("the field {} was left out", quoted(&member.name)));
+                    sink.leave_out(&format!("the field {} was left out", quoted(&member.name)));
                 }
             }
             Writer::RedisDump if member.is("type") && member.text != b"\"string\"" => {
                 sink.note("a list, set or hash of Redis was stored as its JSON text");
             }
-            Writer::Consul if member.is("flags") && !is_zero => sink.note("the flags of a key were left out"),
+            Writer::Consul if member.is("flags") && !is_zero => {
+                sink.leave_out("the flags of a key were left out")
+            }
             Writer::Etcd if member.is("lease") && !is_zero => {
-                sink.note(
+                sink.leave_out(
                     "a key had a lease, whose expiry is not in the file; it gets a TTL only from --ttl",
                 );
             }

@@ -175,7 +175,7 @@ impl Json {
                 }
                 scan::read_value(input, &mut text)?;
                 if name == b"more" && text == b"true" {
-                    sink.note("etcd has more keys than are in this file; ask it without --limit");
+                    sink.leave_out("etcd has more keys than are in this file; ask it without --limit");
                 }
                 Ok(())
             })?,

@@ -49,7 +49,7 @@ fn the_only_part_with_data_is_all_of_it() {
     let parts = directory(&[(BASE, &base("REDIS0010", 1)), (INCR, b""), (MANIFEST, LISTED.as_bytes())]);
     read_in(&parts, BASE).is("a=1|b=2");
     for other in [INCR, MANIFEST, "."] {
-        read_in(&parts, other).is_refused(&format!("{BASE} --database all"));
+        read_in(&parts, other).is_refused(BASE);
     }
     let no_keys = [&b"REDIS0010\xfa\x08aof-base\xc0\x01\xff"[..], &[0; 8]].concat();
     read_in(&directory(&[(BASE, &no_keys), (INCR, SET), (MANIFEST, LISTED.as_bytes())]), INCR).is("c=3");

@@ -22,6 +22,7 @@ struct Told {
     /// The failures, each with its place in the file.
     failures: Vec<String>,
     notes: Vec<String>,
+    has_left_out: bool,
     refusal: Option<String>,
 }
 
@@ -53,7 +54,7 @@ impl Told {
     fn of(origin: Origin, name: &str, choices: &Choices) -> Self {
         let mut told = Self::default();
         match read(origin, name, choices, &mut told) {
-            Ok(notes) => told.notes = notes,
+            Ok(notes) => (told.notes, told.has_left_out) = (notes.all, notes.has_left_out),
             Err(error) => {
                 assert_eq!(error.kind(), ErrorKind::InvalidData, "{error}");
                 told.refusal = Some(error.to_string());
@@ -346,4 +347,20 @@ fn a_file_of_another_kind_is_refused_by_name() {
         piped(bytes).is_refused(name);
     }
     piped("PAR1\tis a key\n").is("PAR1=is a key");
+}
+
+#[test]
+fn data_that_is_in_no_record_counts_as_left_out() {
+    for (text, has_left_out) in [
+        ("key,value,city\na,1,Oslo\n", true),
+        ("key,value,city,ttl\na,1,,60\n", false),
+        ("a,1\n\nkey,value\nb,2\n", true),
+        (r#"{"key":"a","value":"1","city":"Oslo"}"#, true),
+        (r#"[{"key":"a","flags":7,"value":"MQ=="}]"#, true),
+        (r#"[{"key":"a","flags":0,"value":"MQ=="}]"#, false),
+        (r#"{"header":{"cluster_id":1},"kvs":[{"key":"YQ=="}],"more":true}"#, true),
+    ] {
+        let told = piped(text);
+        assert!(!told.records.is_empty() && told.has_left_out == has_left_out, "{told:?}");
+    }
 }
