@@ -89,6 +89,11 @@ pub(crate) const IMPORT_KEYS_REMEMBERED_MAX: usize = 400_000;
 pub(crate) const IMPORT_ZSTD_WINDOW_BYTES_MAX: u64 = 128 << 20;
 /// Most elements of a collection in one imported JSON record. Each takes far more memory than its three bytes of text.
 pub(crate) const IMPORT_ELEMENTS_MAX: usize = 100_000;
+/// How often an export begins to read a collection that is replaced, or changes its leader, before it has been read.
+pub(crate) const EXPORT_ATTEMPTS_MAX: usize = 8;
+/// How many reads of one collection may leave changed pages behind before an export gives it up. That is twice what a
+/// leader's full journal of changes takes.
+pub(crate) const EXPORT_CATCH_UP_READS_MAX: usize = 1024;
 /// Most elements of a collection that an import or export moves at once. One command can still change this many
 /// elements scattered over a large sorted set.
 pub(crate) const SLICE_ELEMENTS_MAX: usize = 1000;

@@ -216,7 +216,7 @@ impl Ends<'_> {
 
 /// Extracts the encoded reply from the answer to a mirror's request or a Redis command. A command whose key has changed
 /// since it was read yields a `Conflict` error.
-pub(crate) fn carried(answer: Answer) -> Result<Bytes, client::Error> {
+pub fn carried(answer: Answer) -> Result<Bytes, client::Error> {
     let values = if let Answer::Found { values, .. } = &answer { &values[..] } else { &[] };
     let status = match KeyResult::of_values(values) {
         KeyResult::Redis(replies) => return Ok(replies.encoded()),

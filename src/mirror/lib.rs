@@ -32,6 +32,8 @@ mod record;
 mod run;
 
 pub use clusters::{Clusters, Heard, Notice, Side, Wait, Watching};
+pub use copier::Gathered;
+pub use ends::carried;
 pub use promote::{Promoted, Promotion, promote};
 pub use record::{RECORDS, Record};
 pub use run::{Settings, mirror};

@@ -1,6 +1,6 @@
 //! `import` and `export`: table entries, argument parsers and help texts.
 
-use super::{KEYSPACE, Opt, R, STRICT, Spec, TTL, W, flag, value};
+use super::{KEYSPACE, Opt, R, STRICT, Spec, TTL, W, YES, flag, value};
 use crate::arguments::Arguments;
 use crate::execute::{Command, Prints, Stdin};
 use crate::exit::Failure;
@@ -60,7 +60,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         name: "export",
         usage: "FILE|-",
         summary: "write every key of the keyspace to a file",
-        options: &[KEYSPACE, STRICT, R, FORMAT, QUIET, value("prefix"), flag("raw")],
+        options: &[KEYSPACE, STRICT, R, FORMAT, QUIET, YES, value("prefix"), flag("raw")],
         parse: export,
         help: EXPORT_HELP,
     },
@@ -155,7 +155,14 @@ fn export(given: &Arguments<'_>) -> Result<Command, Failure> {
     }
     let format = given.value("format", "jsonl, json-array, tsv, csv, rdb or valkey")?;
     let prefix = given.text("prefix").unwrap_or_default();
-    let asked = Export { file, format, prefix, is_raw: given.has("raw"), is_quiet: given.has("quiet") };
+    let asked = Export {
+        file,
+        format,
+        prefix,
+        is_raw: given.has("raw"),
+        yes: given.has("yes"),
+        is_quiet: given.has("quiet"),
+    };
     Ok(Command { is_bulk: true, ..Command::data(move |store, out| export::export(store, out, &asked)) })
 }
 
@@ -196,7 +203,7 @@ Options:
   --encoding NAME   such as windows-1251 or shift_jis; 'bytes' converts nothing
   --database N|all  take only this database of Redis, or put each into its own redis-N
   --merge-databases
-                    put all into one keyspace, where equal keys replace each other
+                    put all into the keyspace of -k, where equal keys replace each other
   --ttl SPAN        the TTL of records that have none
   --follow          after copying a running Redis, apply its changes until Ctrl-C
   --flush           first delete all keys of the keyspaces that a running Redis goes into
@@ -210,10 +217,12 @@ the others are stored, and the exit code is that of the first failure. A write t
 because nodes are away or overloaded is tried again for ten seconds. The import stops when no
 server answers any more, and says where to go on.
 
-A file with several databases of Redis puts each into its own keyspace redis-N, and creates
-those that are missing. With -k it is refused, unless one is picked or they are merged. A file
-with one database goes into the keyspace of -k, or into default. With --database and without
--k, a database always goes into its redis-N.
+Each database N of Redis goes into the keyspace redis-N, which is created if it is missing.
+With -k the keys go there instead, and a file with several databases is refused, unless one is
+picked or they are merged. Keys of other files go into the keyspace of -k, or into default.
+
+The exit code is also 2 if a file has data that was left out, such as a further column or
+field, unless --value or --row has said what to store.
 
 Redis collections and streams, from an export or a dump.rdb, need a strong keyspace. Each
 replaces its key and counts as one value. A large one is written in slices: if the import is
@@ -244,14 +253,14 @@ seconds. -o plain: those four numbers. Over a link of less than 20 Mbit/s give l
 more time, as with --timeout-ms 10000.
 
   gtstore import people.csv --key id --value name --dry-run
-  gtstore import dump.rdb --database all
+  gtstore import dump.rdb
   gtstore import redis://10.0.0.5 --follow
   consul kv export | gtstore import -
   dpkg-query -W -f='${Package}\\t${Version}\\n' | gtstore import -
 ";
 
 const EXPORT_HELP: &str = "\
-gtstore export FILE|- [--prefix PREFIX]
+gtstore export FILE|- [--prefix PREFIX] [--yes]
                [--format jsonl|json-array|tsv|csv|rdb|valkey]
 
 Writes every key of the keyspace, or those that begin with a prefix, each read by quorum. The
@@ -260,8 +269,11 @@ name tells the format: .csv, .tsv (also .tab and .txt), .rdb, and otherwise JSON
 Concurrent values are written as several records. tsv cannot carry TTLs, and says how many are
 lost; csv cannot carry bytes that are not UTF-8, and fails at them.
 
-Redis collections and streams need JSON or rdb. A large one is read in slices, so one that
-changes meanwhile is no snapshot.
+Redis collections and streams need JSON or rdb. Each is written as it was at one instant, and
+is held in memory meanwhile.
+
+Without -k the keyspace is default, and the export fails if only other keyspaces have keys for
+it. An export without keys replaces a file only if you agree, or with -y or --yes.
 
 rdb is a dump.rdb that Redis 7.0 and later, and Valkey, can load. Without -k it has every
 database redis-N. If fields of hashes expire, it needs Redis 7.4; --format valkey then writes
@@ -282,7 +294,7 @@ perhaps an old one. Over a link of less than 20 Mbit/s give large values more ti
 The count goes to standard error; -q or --quiet leaves it out, and the progress. With a file,
 -o json prints exported, values, failed, whole and seconds.
 
-  gtstore export all.jsonl.zst
+  gtstore export carts.jsonl.zst -k carts
   gtstore export users.csv --prefix user:
   gtstore export dump.rdb
 ";

@@ -1,7 +1,8 @@
 //! `export`: the keys of a keyspace, or of all Redis databases, each read by quorum, with a count at the end.
 
 use super::FAILURES_TOLD;
-use super::collection::commands::{self, Found};
+use super::collection::snapshot::Reader;
+use super::collection::{Element, Kind};
 use super::databases::{database_of, keyspace_of};
 use super::lifetime::Lifetime;
 use super::record::Slicer;
@@ -16,10 +17,12 @@ use crate::{interrupt, terminal};
 use gtstore_client::store::{IN_FLIGHT, IN_FLIGHT_BYTES};
 use gtstore_client::{Entry, Error, ErrorKind, ListedKey, Listing, Reason, Store};
 use gtstore_protocol::text::{counted, quoted};
+use gtstore_protocol::types::WallMs;
 use gtstore_protocol::wire::client::{Objection, Rejection};
 use gtstore_server::console::say;
+use gtstore_values::commands::Whole;
 use gtstore_values::rdb::Server;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 
 /// How many keys an export reads at once.
 const EXPORT_BATCH: usize = 2 * IN_FLIGHT;
@@ -96,8 +99,7 @@ pub(crate) fn export(store: &mut Store, out: &mut Output<'_>, asked: &Export) ->
     };
     if tally.done == 0
         && tally.is_whole()
-        && target.replaces_content()
-        && let Err(failure) = confirm_emptying(&asked.file)
+        && let Err(failure) = check_emptiness(store, asked, &target)
     {
         target.abandon();
         return Err(failure);
@@ -151,14 +153,45 @@ fn listings(store: &mut Store, form: Form, prefix: &str) -> Result<Vec<(String, 
     names.into_iter().map(list).collect()
 }
 
-/// Asks before replacing a file with an empty export, which usually comes from a wrong keyspace or prefix. A script is
-/// not asked.
-fn confirm_emptying(file: &str) -> CommandResult {
-    let is_script = !io::stdin().is_terminal() || !io::stderr().is_terminal();
-    terminal::confirm(
-        &format!("There are no keys to export. Replace {file} with an empty export?"),
-        is_script,
-    )
+/// Fails unless an export without keys is meant, since it usually comes from a wrong keyspace or prefix.
+fn check_emptiness(store: &mut Store, asked: &Export, target: &Target<'_>) -> CommandResult {
+    if store.options().keyspace.is_empty() {
+        let names = keyspaces_with_keys(store, &asked.prefix);
+        store.switch_keyspace(String::new());
+        let names = names?;
+        if !names.is_empty() {
+            let text = format!(
+                "nothing was exported, but there are keys in {}; name a keyspace with -k",
+                names.join(", ")
+            );
+            return Err(Failure::usage_of("export", &text));
+        }
+    }
+    let question = format!("There are no keys to export. Replace {} with an empty export?", asked.file);
+    terminal::confirm(&question, asked.yes || !target.replaces_content())
+}
+
+/// The keyspaces in which the user can list a key with this prefix. It leaves the last keyspace selected.
+fn keyspaces_with_keys(store: &mut Store, prefix: &str) -> Result<Vec<String>, Error> {
+    let mut names = Vec::new();
+    for keyspace in store.keyspaces()? {
+        store.switch_keyspace(keyspace.name.clone());
+        match has_key(store, prefix) {
+            Err(error) if Objection::of(&error) == Some(Objection::LacksRight) => {}
+            has_key => names.extend(has_key?.then_some(keyspace.name)),
+        }
+    }
+    Ok(names)
+}
+
+fn has_key(store: &mut Store, prefix: &str) -> Result<bool, Error> {
+    let mut listing = store.listing(prefix)?;
+    while let Some(page) = listing.next_page(store)? {
+        if !page.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Estimates the number of keys from the cluster's total. Returns `None` if a keyspace or a prefix was given.
@@ -181,6 +214,8 @@ fn copy(
     mut tally: Tally,
     mut progress: Option<&mut Progress>,
 ) -> io::Result<Tally> {
+    // An error matters only to the collections, which fail with it.
+    let reader = Reader::new(store);
     loop {
         let page = match listing.next_page(store) {
             Ok(Some(page)) => page,
@@ -190,7 +225,7 @@ fn copy(
             }
         };
         for batch in batches(&page) {
-            copy_batch(store, batch, writer, &mut tally)?;
+            copy_batch(store, &reader, batch, writer, &mut tally)?;
             if interrupt::is_raised() {
                 return Ok(tally);
             }
@@ -207,6 +242,7 @@ fn copy(
 /// Reads some keys and writes them in their order, until Ctrl-C is pressed.
 fn copy_batch(
     store: &mut Store,
+    reader: &Result<Reader, Error>,
     batch: &[ListedKey],
     writer: &mut Writer<impl Write>,
     tally: &mut Tally,
@@ -237,12 +273,16 @@ fn copy_batch(
             Err(error) if !is_collection(result) => Err(error.clone()),
             Err(_) if !writer.holds_collections() => Err(Error::new(ErrorKind::Usage, NO_COLLECTIONS)),
             Err(error) => {
-                if opened.len() == 0 {
-                    opened =
-                        commands::open(store, collections.by_ref().take(COLLECTIONS_AT_ONCE)).into_iter();
-                }
-                match opened.next().unwrap_or_else(|| Err(error.clone())) {
-                    Ok(found) => copy_collection(store, key, found, writer)?.map(u64::from),
+                let whole = reader.clone().and_then(|reader| {
+                    if opened.len() == 0 {
+                        opened =
+                            reader.begin(store, collections.by_ref().take(COLLECTIONS_AT_ONCE)).into_iter();
+                    }
+                    reader.finish(store, key, opened.next().unwrap_or_else(|| Err(error.clone()))?)
+                });
+                match whole {
+                    Ok(Some(whole)) => write_whole(&whole, writer)?.map(u64::from),
+                    Ok(None) => Ok(0),
                     Err(error) => Err(error),
                 }
             }
@@ -265,30 +305,26 @@ fn copy_batch(
     Ok(())
 }
 
-/// Writes a collection, slice by slice. The inner result says whether the key still existed, or why it could not be
-/// read. The slices before a failure stay in the file, where the last one shows that more were to come.
-fn copy_collection(
-    store: &mut Store,
-    key: &[u8],
-    found: Found,
-    writer: &mut Writer<impl Write>,
-) -> io::Result<Result<bool, Error>> {
-    let mut scan = match found {
-        Found::Nothing => return Ok(Ok(false)),
-        Found::String(value, expiry) => return writer.write(key, &value, expiry).map(|()| Ok(true)),
-        Found::Collection(scan) => scan,
+/// Writes a large string, or a collection slice by slice. The inner result says whether the value had not expired, or
+/// that it is damaged. The slices before the damage stay in the file, where the last one shows that more were to come.
+fn write_whole(whole: &Whole, writer: &mut Writer<impl Write>) -> io::Result<Result<bool, Error>> {
+    let Some(kind) = Kind::of(whole.stored.kind) else {
+        let expiry = whole.stored.expiry_ms.map(WallMs);
+        return writer.write(&whole.key, &whole.stored.bytes, expiry).map(|()| Ok(true));
     };
-    let mut slicer = Slicer::new(key.to_vec(), scan.kind, 0, scan.expiry.map(Lifetime::Until));
-    loop {
-        match scan.next_elements(store, key) {
-            Ok(Some(elements)) => {
-                let mut full = elements.into_iter().filter_map(|element| slicer.add(element));
-                full.try_for_each(|record| writer.write_record(&record))?;
-            }
-            Ok(None) if slicer.is_empty() => return Ok(Ok(false)),
-            Ok(None) => return writer.write_record(&slicer.finish(false)).map(|()| Ok(true)),
-            Err(error) => return Ok(Err(error)),
+    let mut slicer = Slicer::new(whole.key.to_vec(), kind, 0, whole.expiry().map(Lifetime::Until));
+    let mut written = Ok(());
+    let read = whole.parts(&mut |part| {
+        let full = Element::of_part(part).and_then(|element| slicer.add(element));
+        if let (Ok(()), Some(record)) = (&written, full) {
+            written = writer.write_record(&record);
         }
+    });
+    written?;
+    match read {
+        Ok(()) if slicer.is_empty() => Ok(Ok(false)),
+        Ok(()) => writer.write_record(&slicer.finish(false)).map(|()| Ok(true)),
+        Err(_) => Ok(Err(Error::new(ErrorKind::Refused, "its stored value is damaged"))),
     }
 }
 

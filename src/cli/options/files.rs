@@ -32,7 +32,7 @@ pub(crate) struct Choices {
 /// What the user says about the databases of Redis in a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Databases {
-    /// No option was given. The keyspaces then depend on how many databases the file has.
+    /// No option was given. Without `-k` that is the same as `Each`. With `-k` there must be only one database.
     #[default]
     Unsaid,
     /// `--database N`.
@@ -51,6 +51,8 @@ pub(crate) struct Export {
     pub(crate) prefix: String,
     /// Whether cells that a spreadsheet would run as formulas are written as they are.
     pub(crate) is_raw: bool,
+    /// Whether an export without keys may replace a file.
+    pub(crate) yes: bool,
     pub(crate) is_quiet: bool,
 }
 

@@ -11,12 +11,13 @@ use gtstore_values::mirror::{Cursor, NAMED_PAGES_MAX, NumberedPage, Reading};
 use gtstore_values::pages::{pages_below, pages_below_head};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// One collection that is being read, by a mirror or by an export.
 #[derive(Debug)]
-pub(super) struct Gathered {
+pub struct Gathered {
     pub(super) key: Key,
     /// The value under the collection's own key, which refers to its pages, as of the last read.
-    pub(super) stored: Option<Stored>,
-    pub(super) cursor: Option<Cursor>,
+    pub stored: Option<Stored>,
+    pub cursor: Option<Cursor>,
     pub(super) is_current: bool,
     /// The pages that `take_pages` has not taken yet. `weight` is how many bytes they count for in an atomic write.
     pages: BTreeMap<u64, Option<Bytes>>,
@@ -34,7 +35,8 @@ struct Walk {
 }
 
 impl Gathered {
-    pub(super) fn new(key: Key, first: Reading) -> Self {
+    #[must_use]
+    pub fn new(key: Key, first: Reading) -> Self {
         let walk = (!first.goes_on).then(Walk::default);
         let mut gathered = Self {
             key,
@@ -50,7 +52,7 @@ impl Gathered {
     }
 
     /// Adds the result of a read that continued from the cursor.
-    pub(super) fn add(&mut self, Reading { stored, pages, cursor, is_current, .. }: Reading) {
+    pub fn add(&mut self, Reading { stored, pages, cursor, is_current, .. }: Reading) {
         if let Some(Walk { seen, wanted }) = &mut self.walk {
             for page in &pages {
                 seen.insert(page.number);
@@ -75,16 +77,18 @@ impl Gathered {
         self.walk.is_none()
     }
 
-    pub(super) fn is_complete(&self) -> bool {
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
         self.is_current && self.walk.as_ref().is_none_or(|walk| walk.wanted.is_empty())
     }
 
     /// The pages for the next read to ask for.
-    pub(super) fn wanted(&self) -> Vec<u64> {
+    #[must_use]
+    pub fn wanted(&self) -> Vec<u64> {
         self.walk.iter().flat_map(|walk| &walk.wanted).take(NAMED_PAGES_MAX).copied().collect()
     }
 
-    pub(super) fn take_pages(&mut self) -> Vec<NumberedPage> {
+    pub fn take_pages(&mut self) -> Vec<NumberedPage> {
         self.weight = 0;
         std::mem::take(&mut self.pages)
             .into_iter()

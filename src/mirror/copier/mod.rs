@@ -17,6 +17,8 @@ mod older;
 mod strays;
 mod strong;
 
+pub use gathered::Gathered;
+
 use crate::Error;
 use crate::clusters::{Notice, Side};
 use crate::echoes::Echoes;

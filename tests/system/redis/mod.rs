@@ -7,6 +7,7 @@ mod connections;
 mod databases;
 mod differential;
 mod exporter;
+mod exports;
 mod faults;
 mod fields;
 pub mod files;

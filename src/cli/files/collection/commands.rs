@@ -1,9 +1,7 @@
-//! Reads and writes slices of collections with ordinary Redis commands, which travel as strong commands.
+//! Writes slices of collections with ordinary Redis commands, which travel as strong commands.
 
-use super::stream::{self, Reading};
-use super::{Element, Kind, Slice};
+use super::{Element, Kind, Slice, stream};
 use crate::files::lifetime::Lifetime;
-use crate::limits::{SLICE_BYTES, SLICE_ELEMENTS_MAX};
 use bytes::Bytes;
 use gtstore_client::{Answer, Call, Command, Condition, Error, ErrorKind, Item, Store};
 use gtstore_protocol::ring::Level;
@@ -14,37 +12,10 @@ use gtstore_values::limits::FIELD_EXPIRY_MS_MAX;
 use gtstore_values::reply::Reply;
 use gtstore_values::single_key::{EMPTY_KEY, Head, decode_replies};
 
-/// How many elements the first read asks for, before anything is known of their size.
-const FIRST_COUNT: usize = 64;
-/// From one read to the next, the count changes by at most this factor.
-const COUNT_FACTOR: usize = 8;
-/// Redis refuses an expiry beyond `i64`, which no clock reaches.
-const EXPIRY_MS_MAX: u64 = 1 << 62;
-
-/// What a key turns out to hold when it is read. It was a collection a moment ago, but may have changed since.
-pub(in crate::files) enum Found {
-    Nothing,
-    String(Bytes, Option<WallMs>),
-    Collection(Scan),
-}
-
-/// A collection that is being read.
-pub(in crate::files) struct Scan {
-    pub(in crate::files) kind: Kind,
-    pub(in crate::files) expiry: Option<WallMs>,
-    /// Where the next read starts: a scan cursor, or an index in a list. `None` at the end.
-    position: Option<u64>,
-    /// A list's length at the first read. Later pushes are not followed, since they may never end.
-    length: u64,
-    /// How many elements the next read asks for.
-    count: usize,
-    /// True if the collection is a hash and the server reports the expiries of its fields, which older releases do not.
-    has_expiries: bool,
-    /// The reply to the first read, until it is taken.
-    first: Option<Reply>,
-    /// The reader of a stream. If it is set, the other reading state is unused.
-    stream: Option<Reading>,
-}
+/// The latest expiry that a Redis command can name.
+const EXPIRY_MS_MAX: u64 = i64::MAX.unsigned_abs();
+/// The longest TTL that is sent in a Redis command. It leaves room for the present time, which the leader adds.
+const TTL_MS_MAX: u64 = EXPIRY_MS_MAX - (1 << 48);
 
 /// The words of a command.
 pub(in crate::files) type Words = Vec<Bytes>;
@@ -75,7 +46,7 @@ pub(in crate::files) fn replies(answer: Answer) -> Result<Vec<Reply>, Error> {
     }
 }
 
-pub(super) fn unexpected(reply: Option<&Reply>) -> Error {
+fn unexpected(reply: Option<&Reply>) -> Error {
     match reply {
         Some(reply) if *reply == Reply::WRONG_TYPE => {
             Error::new(ErrorKind::Conflict, "another client has replaced the key meanwhile")
@@ -124,7 +95,7 @@ pub(in crate::files) fn for_slice(
     let expire = match lifetime {
         // Sent with every slice. Otherwise a slice that arrives after the expiry would recreate part of the key.
         Some(Lifetime::Until(at)) => Some(words("PEXPIREAT", key, &[&at.0.min(EXPIRY_MS_MAX)])),
-        Some(Lifetime::For(ms)) if !slice.has_more => Some(words("PEXPIRE", key, &[&ms.min(EXPIRY_MS_MAX)])),
+        Some(Lifetime::For(ms)) if !slice.has_more => Some(words("PEXPIRE", key, &[&ms.min(TTL_MS_MAX)])),
         Some(Lifetime::For(_)) | None => None,
     };
     let delete = (slice.offset == 0).then(|| words("DEL", key, &[]));
@@ -142,7 +113,7 @@ pub(in crate::files) fn for_slice(
 pub(in crate::files) fn for_string(key: &[u8], value: Bytes, lifetime: Option<Lifetime>) -> Words {
     let mut set = match lifetime {
         Some(Lifetime::Until(at)) => words("SET", redis_key(key), &[&"PXAT", &at.0.clamp(1, EXPIRY_MS_MAX)]),
-        Some(Lifetime::For(ms)) => words("SET", redis_key(key), &[&"PX", &ms.clamp(1, EXPIRY_MS_MAX)]),
+        Some(Lifetime::For(ms)) => words("SET", redis_key(key), &[&"PX", &ms.clamp(1, TTL_MS_MAX)]),
         None => words("SET", redis_key(key), &[]),
     };
     set.insert(2, value);
@@ -162,134 +133,4 @@ pub(in crate::files) fn written(answer: Answer) -> Result<(), Error> {
     }
     let wrong = replies.iter().find(|reply| reply.fate().is_some());
     wrong.map_or(Ok(()), |reply| Err(unexpected(Some(reply))))
-}
-
-/// Begins to read keys, all at once. The results are in their order.
-///
-/// Each key's batch has a read for every kind of collection, of which one succeeds. So a small collection takes one
-/// round trip, and is read in one atomic step with its expiry. Small streams take two more, all of them together.
-pub(in crate::files) fn open<'a>(
-    store: &mut Store,
-    keys: impl IntoIterator<Item = &'a [u8]>,
-) -> Vec<Result<Found, Error>> {
-    let call = |store: &Store, key: &[u8]| {
-        let facts = ["TYPE", "PEXPIRETIME", "LLEN", "GET"].map(|name| words(name, key, &[]));
-        batch(
-            store,
-            key,
-            facts
-                .into_iter()
-                .chain(Kind::ALL.map(|kind| read(key, (kind, kind == Kind::Hash), 0, FIRST_COUNT))),
-        )
-    };
-    let keys = Vec::from_iter(keys);
-    let mut all = store.many(keys.iter().copied(), call, |answer| found(replies(answer)?));
-    let streams = keys.into_iter().zip(&mut all).filter_map(|(key, found)| match found {
-        Ok(Found::Collection(scan)) => Some((key, scan.stream.as_mut()?)),
-        Ok(Found::Nothing | Found::String(..)) | Err(_) => None,
-    });
-    stream::read_ahead(store, &mut Vec::from_iter(streams), FIRST_COUNT);
-    all
-}
-
-fn found(replies: Vec<Reply>) -> Result<Found, Error> {
-    let mut replies = replies.into_iter();
-    let [Some(Reply::Status(name)), Some(Reply::Integer(expiry_ms)), Some(length), Some(string)] =
-        std::array::from_fn(|_| replies.next())
-    else {
-        return Err(unexpected(None));
-    };
-    let expiry = u64::try_from(expiry_ms).ok().map(WallMs);
-    let length = if let Reply::Integer(length) = length { length.unsigned_abs() } else { 0 };
-    match (Kind::ALL.into_iter().zip(replies).find(|(kind, _)| kind.name() == name), string) {
-        (Some((kind, first)), _) => {
-            let (position, count, first) = (Some(0), FIRST_COUNT, Some(first));
-            let (has_expiries, stream) = (kind == Kind::Hash, (kind == Kind::Stream).then(Reading::new));
-            Ok(Found::Collection(Scan { kind, expiry, position, length, count, has_expiries, first, stream }))
-        }
-        (None, Reply::Bulk(value)) => Ok(Found::String(value, expiry)),
-        (None, Reply::Nil) => Ok(Found::Nothing),
-        (None, other) => Err(unexpected(Some(&other))),
-    }
-}
-
-fn read(key: &[u8], (kind, has_expiries): (Kind, bool), position: u64, count: usize) -> Words {
-    let name = match kind {
-        Kind::List => return words("LRANGE", key, &[&position, &(position + count as u64 - 1)]),
-        Kind::Hash => "HSCAN",
-        Kind::Set => "SSCAN",
-        // Streams are only probed with EXISTS, because a server of an earlier release would refuse the whole batch if
-        // it had a stream command.
-        Kind::Stream => return words("EXISTS", key, &[]),
-        Kind::SortedSet => "ZSCAN",
-    };
-    let mut scan = words(name, key, &[&position, &"COUNT", &count]);
-    scan.extend(has_expiries.then(|| "WITHEXPIRIES".into()));
-    scan
-}
-
-impl Scan {
-    /// The next elements; `None` after the last.
-    pub(in crate::files) fn next_elements(
-        &mut self,
-        store: &mut Store,
-        key: &[u8],
-    ) -> Result<Option<Vec<Element>>, Error> {
-        if let Some(stream) = &mut self.stream {
-            return stream.next_elements(store, key);
-        }
-        while let Some(position) = self.position {
-            let reply = match self.first.take() {
-                Some(first) => first,
-                None => {
-                    let call =
-                        batch(store, key, [read(key, (self.kind, self.has_expiries), position, self.count)]);
-                    store.call(call).and_then(replies)?.pop().ok_or_else(|| unexpected(None))?
-                }
-            };
-            if reply == Reply::SYNTAX && std::mem::take(&mut self.has_expiries) {
-                continue;
-            }
-            // The elements may be too large for this many to fit in one reply, so ask for fewer.
-            if reply.fate().is_some() && reply != Reply::WRONG_TYPE && self.count > 1 {
-                self.count = self.count.div_ceil(COUNT_FACTOR);
-                continue;
-            }
-            return self.advance(position, &reply).map(Some).ok_or_else(|| unexpected(Some(&reply)));
-        }
-        Ok(None)
-    }
-
-    /// Extracts the elements from the reply to a read at `position`, and prepares the next read. Returns `None` if the
-    /// reply has an unexpected form.
-    fn advance(&mut self, position: u64, reply: &Reply) -> Option<Vec<Element>> {
-        let Reply::Array(items) = reply else { return None };
-        let (items, next) = match (self.kind, items.as_slice()) {
-            (Kind::List, _) => {
-                let next = position + items.len() as u64;
-                (items, Some(next).filter(|&next| items.len() == self.count && next < self.length))
-            }
-            (_, [Reply::Bulk(cursor), Reply::Array(items)]) => {
-                (items, Some(str::from_utf8(cursor).ok()?.parse().ok()?).filter(|&cursor| cursor != 0))
-            }
-            (_, _) => return None,
-        };
-        let element = |items: &[Reply]| {
-            let (name, value, expiry_ms) = match items {
-                [Reply::Bulk(name)] => (name, None, -1),
-                [Reply::Bulk(name), Reply::Bulk(value)] => (name, Some(value), -1),
-                [Reply::Bulk(name), Reply::Bulk(value), Reply::Integer(ms)] => (name, Some(value), *ms),
-                _ => return None,
-            };
-            let expiry = u64::try_from(expiry_ms).ok().map(WallMs);
-            Some(Element { name: name.to_vec(), value: value.map(|value| value.to_vec()), expiry })
-        };
-        let width = 1 + usize::from(self.kind.has_pairs()) + usize::from(self.has_expiries);
-        let elements: Vec<_> = items.chunks(width).map(element).collect::<Option<_>>()?;
-        let weight: usize = elements.iter().map(Element::weight).sum();
-        let fitting = elements.len().saturating_mul(SLICE_BYTES) / weight.max(1);
-        (self.position, self.count) =
-            (next, fitting.clamp(1, SLICE_ELEMENTS_MAX.min(self.count * COUNT_FACTOR)));
-        Some(elements)
-    }
 }

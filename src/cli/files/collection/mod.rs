@@ -1,9 +1,10 @@
-//! Redis' collections on their way between a file and the cluster. They travel in slices of bounded size, so that none
-//! is ever held whole. `commands` reads and writes them, with `stream` for streams. `parts` converts them to and from
-//! Redis' own format.
+//! Redis' collections on their way between a file and the cluster. They travel in slices of bounded size. `snapshot`
+//! reads them from the cluster, and `commands` writes them there, with `stream` for streams. `parts` converts them to
+//! and from Redis' own format.
 
 pub(super) mod commands;
 mod parts;
+pub(super) mod snapshot;
 pub(super) mod stream;
 
 use gtstore_protocol::text::counted;

@@ -7,7 +7,6 @@ use super::input::Input;
 use crate::files::collection::{Element, Kind, Slice, commands};
 use crate::files::lifetime::Lifetime;
 use crate::files::record::{Record, Sink, Slicer, element_too_large, refusal, too_large};
-use ahash::AHashSet;
 use bytes::Bytes;
 use gtstore_net::clock;
 use gtstore_protocol::limits::LARGE_COMMAND_BYTES_MAX;
@@ -17,7 +16,6 @@ use gtstore_values::commands::Kind as StoredKind;
 use gtstore_values::rdb::snapshot::{Item, Key, Snapshot, SnapshotWriter};
 use gtstore_values::rdb::{Encoder, Part, Server, Type};
 use std::io::{self, ErrorKind};
-use twox_hash::XxHash3_64;
 
 const WAY_OUT: &str = "load it into its server, and import what redis-dump writes";
 const FIELD_EXPIRED: &str = "a field of a hash had expired, and was left out";
@@ -27,9 +25,6 @@ pub(in crate::files) struct Dump {
     file: SnapshotWriter,
     /// The collection whose slices are arriving.
     open: Option<Encoder>,
-    /// The hashes of that collection's names. A scan may repeat a name if the key is replaced meanwhile, and Redis
-    /// refuses a snapshot for that.
-    names: AHashSet<[u64; 2]>,
     /// How many hashes have expiring fields.
     pub(in crate::files) expiring_hashes: u64,
 }
@@ -124,12 +119,7 @@ fn read_key(snapshot: &mut Snapshot<'_>, key: &Key, sink: &mut Sink<'_>) -> io::
 impl Dump {
     /// Writes the header. Like the other methods, it appends to `out`.
     pub(in crate::files) fn begin(server: Server, out: &mut Vec<u8>) -> Self {
-        Self {
-            file: SnapshotWriter::begin(server, out),
-            open: None,
-            names: AHashSet::new(),
-            expiring_hashes: 0,
-        }
+        Self { file: SnapshotWriter::begin(server, out), open: None, expiring_hashes: 0 }
     }
 
     pub(in crate::files) fn select(&mut self, database: u64, out: &mut Vec<u8>) {
@@ -157,16 +147,11 @@ impl Dump {
         out: &mut Vec<u8>,
     ) {
         if slice.offset == 0 {
-            (self.open, self.names) = (Some(Encoder::new(slice.kind.stored())), AHashSet::new());
+            self.open = Some(Encoder::new(slice.kind.stored()));
         }
         let Some(mut encoder) = self.open.take() else { return };
-        let (may_repeat, now) = (matches!(slice.kind, Kind::List | Kind::Stream), clock::wall());
-        for element in &slice.elements {
-            let hash = || [0, 1].map(|seed| XxHash3_64::oneshot_with_seed(seed, &element.name));
-            if may_repeat || self.names.insert(hash()) {
-                element.part(slice.kind, now).iter().for_each(|part| encoder.add(part));
-            }
-        }
+        let now = clock::wall();
+        slice.elements.iter().filter_map(|it| it.part(slice.kind, now)).for_each(|part| encoder.add(&part));
         if slice.has_more { self.open = Some(encoder) } else { self.key(key, encoder, expiry, out) }
     }
 

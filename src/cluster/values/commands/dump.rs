@@ -39,29 +39,29 @@ pub(crate) fn dump(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
             let length = view.len(key, kind)?;
             view.read_in_parts((key, kind), 0..length, |view, _, entries| {
                 let before = encoder.bytes();
-                dump_entries(view, (key, kind), &entries, &mut encoder)?;
+                dump_entries(view, (key, kind), &entries, &mut |part| encoder.add(&part))?;
                 Ok((encoder.bytes() - before) * PAYLOAD_COPIES)
             })?;
         }
-        Kind::Stream => view.dump_stream(key, &mut encoder)?,
+        Kind::Stream => view.dump_stream(key, &mut |part| encoder.add(&part))?,
     }
     let payload = payload::write(&encoder.finish(Server::Redis).ok_or(DAMAGED)?);
     view.work().charge(payload.len() * PAYLOAD_BYTE_STEPS);
     Ok(Reply::bulk(payload))
 }
 
-fn dump_entries(
+pub(super) fn dump_entries(
     view: &mut View<'_>,
     (key, kind): (&[u8], Kind),
     entries: &[Bytes],
-    encoder: &mut Encoder,
+    take: &mut dyn FnMut(Part),
 ) -> Result<(), Reply> {
     if kind == Kind::Hash {
-        return dump_fields(view, key, entries, encoder);
+        return dump_fields(view, key, entries, take);
     }
     for entry in entries {
         let name = entry.slice_ref(kind.split(entry).0);
-        encoder.add(&match kind == Kind::SortedSet {
+        take(match kind == Kind::SortedSet {
             true => Part::Member { name, score: sorted::score(entry) },
             false => Part::Plain(name),
         });
@@ -73,7 +73,7 @@ fn dump_fields(
     view: &mut View<'_>,
     key: &[u8],
     entries: &[Bytes],
-    encoder: &mut Encoder,
+    take: &mut dyn FnMut(Part),
 ) -> Result<(), Reply> {
     let pair = |entry: &Bytes| <[_; 2]>::from(Kind::Hash.split(entry)).map(|part| entry.slice_ref(part));
     let timed = match view.is_expiring(key, Kind::Hash) {
@@ -82,7 +82,7 @@ fn dump_fields(
     };
     for (at, [name, value]) in entries.iter().map(pair).enumerate() {
         let expiry_ms = timed.get(at).and_then(|field| field.as_ref()?.expiry_ms);
-        encoder.add(&Part::Field { name, value, expiry_ms });
+        take(Part::Field { name, value, expiry_ms });
     }
     Ok(())
 }

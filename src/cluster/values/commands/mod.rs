@@ -31,6 +31,7 @@ pub(super) mod streams;
 mod string_parts;
 pub(super) mod strings;
 mod view;
+mod whole;
 mod words;
 mod work;
 
@@ -44,6 +45,7 @@ pub use reach::Surroundings;
 pub use streams::backlog::Backlog;
 pub(crate) use string_parts::Conversion;
 pub use view::{KEYSPACE_FULL, Stored, View};
+pub use whole::Whole;
 pub use words::reply_too_large;
 pub(super) use words::timeout_ms;
 pub(super) use work::{

@@ -7,14 +7,18 @@ use crate::commands::dump::{BAD_FORMAT, PAYLOAD_COPIES};
 use crate::commands::view::{DAMAGED, View};
 use crate::footprint::CHANGE;
 use crate::prefixed::{split_prefixed, write_prefixed};
-use crate::rdb::{Encoder, Part, StreamId};
+use crate::rdb::{Part, StreamId};
 use crate::reply::Reply;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
 impl View<'_> {
-    pub(in crate::commands) fn dump_stream(&self, key: &[u8], encoder: &mut Encoder) -> Result<(), Reply> {
-        self.read_stream(key, |stream| stream.dump(encoder)).map(drop)
+    pub(in crate::commands) fn dump_stream(
+        &self,
+        key: &[u8],
+        take: &mut dyn FnMut(Part),
+    ) -> Result<(), Reply> {
+        self.read_stream(key, |stream| stream.dump(take)).map(drop)
     }
 
     /// Gives a missing key a stream.
@@ -24,7 +28,7 @@ impl View<'_> {
 }
 
 impl Stream<'_> {
-    fn dump(&mut self, encoder: &mut Encoder) -> Result<(), Reply> {
+    fn dump(&mut self, take: &mut dyn FnMut(Part)) -> Result<(), Reply> {
         for Entry { id, fields } in self.entries(0..self.len())? {
             let (mut rest, mut words) = (&fields[..], Vec::new());
             while !rest.is_empty() {
@@ -34,24 +38,18 @@ impl Stream<'_> {
             }
             self.work.reserve(words.len() * size_of::<Bytes>())?;
             self.hold(fields.len() + size_of::<Id>(), PAYLOAD_COPIES)?;
-            encoder.add(&Part::Entry { id: id.into(), words });
+            take(Part::Entry { id: id.into(), words });
         }
-        encoder.add(&Part::Ids { last: self.last.into(), added: self.added, deleted: self.deleted.into() });
+        take(Part::Ids { last: self.last.into(), added: self.added, deleted: self.deleted.into() });
         for group in self.groups()? {
             let name = || group.name.clone();
-            encoder.add(&Part::Group { name: name(), last: group.last.into(), read: group.read });
+            take(Part::Group { name: name(), last: group.last.into(), read: group.read });
             for (Consumer { name: consumer, seen_ms, active_ms }, _) in self.consumers(&group)? {
-                encoder.add(&Part::Consumer { group: name(), name: consumer, seen_ms, active_ms });
+                take(Part::Consumer { group: name(), name: consumer, seen_ms, active_ms });
             }
             let span = self.pending_span(&group, None, (Id::MIN, Id::MAX))?;
             for Pending { id, consumer, delivered_ms, deliveries } in self.pending_at(&group, None, span)? {
-                encoder.add(&Part::Pending {
-                    group: name(),
-                    consumer,
-                    id: id.into(),
-                    delivered_ms,
-                    deliveries,
-                });
+                take(Part::Pending { group: name(), consumer, id: id.into(), delivered_ms, deliveries });
             }
         }
         Ok(())

@@ -105,14 +105,34 @@ class Export {
         if (!type) throw new KeyFailure(detail);
         if (type === "none") continue;
         if (type === "string") {
-          this.write(key, toField(await readLongString(run, key), "value"), expiry);
+          const check = await this.guard(key, task);
+          const value = await readLongString(run, key);
+          await check();
+          this.write(key, toField(value, "value"), expiry);
           this.keys += 1;
-        } else await this.addSlices(key, details[at], readElements(run, key, type, firsts[at]), task);
+        } else {
+          const slices = readElements(run, key, type, firsts[at], () => this.guard(key, task));
+          await this.addSlices(key, details[at], slices, task);
+        }
       } catch (error) {
         if (!(error instanceof KeyFailure)) throw error;
         this.failures.add(`${shown(key)}: ${error.message}`);
       }
     }
+  }
+
+  /** Returns a function that fails the key if it has changed since. What is read by position needs that.
+   * @param {string} key @param {import("./task.js").Task} task */
+  async guard(key, task) {
+    const version = async () => {
+      const [result] = await runBatch(this.keyspace, [{ op: "ttl", ...toField(key) }], task.signal);
+      if (result.code) throw new KeyFailure(result.detail);
+      return result.version;
+    };
+    const before = await version();
+    return async () => {
+      if ((await version()) !== before) throw new KeyFailure("it changed while it was read; use gtstore export");
+    };
   }
 
   /** A slice is written once it is known whether another follows.

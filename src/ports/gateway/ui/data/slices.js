@@ -1,4 +1,4 @@
-// Reads and writes collections a slice at a time, with the Redis commands of src/cli/files/collection/.
+// Reads and writes collections a slice at a time with Redis commands, in the form of src/cli/files/collection/.
 
 import { clusterNow } from "../core/clock.js";
 import { sum } from "../core/format.js";
@@ -68,20 +68,23 @@ export function readCommand(key, type, position = "0", count = FIRST_COUNT) {
   return [name, key, position, "COUNT", count, ...(type === "hash" ? ["WITHEXPIRIES"] : [])];
 }
 
-/** The elements of a collection as a file has them. `first` is the reply to its first `readCommand`.
- * @param {Run} run @param {string} key @param {string} type @param {any} first @returns {AsyncGenerator<any[]>} */
-export async function* readElements(run, key, type, first) {
+/** The elements of a collection as a file has them. `first` is the reply to its first `readCommand`. `guard` gives
+ * a function that throws if the key has changed since.
+ * @param {Run} run @param {string} key @param {string} type @param {any} first
+ * @param {() => Promise<() => Promise<void>>} guard @returns {AsyncGenerator<any[]>} */
+export async function* readElements(run, key, type, first, guard) {
   const read = pager(run);
   if (type === "stream") return yield* readStream(run, key);
   if (type === "list") {
     if (first.length < FIRST_COUNT) return yield first;
-    // Later pushes are not followed, since they may never end.
+    // A change at the head shifts all positions. The elements of other types are found by their names or ids.
+    const check = await guard();
     for (let at = 0, length = await read(() => ["LLEN", key]); at < length; ) {
       const items = await read(readCommand.bind(null, key, type, String(at)));
       at += items.length || length;
       yield items;
     }
-    return;
+    return await check();
   }
   let reply = first.error ? await read((count) => readCommand(key, type, "0", count)) : first;
   for (;;) {
