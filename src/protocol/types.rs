@@ -247,13 +247,6 @@ impl WallMs {
         if self.0 >> 63 == 0 { self.0 ^ Self::EXPIRY_MASK } else { Self::END.0 }
     }
 
-    /// [`as_ttl_ms`](Self::as_ttl_ms), for a caller that may send a duration instead.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn as_ttl(self) -> Option<u64> {
-        Some(self.as_ttl_ms())
-    }
-
     /// The expiry of a value that is written at this time. `ttl_ms` is a duration, or the result of
     /// [`as_ttl_ms`](Self::as_ttl_ms).
     #[inline]

@@ -303,11 +303,9 @@ impl<'a> Load<'a> {
         }
         let mut item = self.item(&writing.key, self.store.options().w);
         item.ttl_ms = match writing.lifetime {
-            Some(until @ Lifetime::Until(at)) => {
-                let exact = at.as_ttl().filter(|_| self.store.servers_have(EXPIRY_TIMES));
-                // A TTL of 0 would mean no expiry.
-                Some(exact.unwrap_or_else(|| until.left_ms(clock::wall()).max(1)))
-            }
+            Some(Lifetime::Until(at)) if self.store.servers_have(EXPIRY_TIMES) => Some(at.as_ttl_ms()),
+            // A TTL of 0 would mean no expiry.
+            Some(until @ Lifetime::Until(_)) => Some(until.left_ms(clock::wall()).max(1)),
             Some(Lifetime::For(ms)) => Some(ms),
             None => item.ttl_ms,
         };
