@@ -52,6 +52,7 @@ pub mod ranges;
 pub mod readiness;
 mod refused;
 pub mod repair;
+pub mod revocation;
 pub mod rights;
 pub mod rounds;
 pub mod servers;

@@ -11,6 +11,15 @@ pub const CLOCK_OFFSET_MS_MAX: u64 = 1000;
 /// Age at which `health` reports a prepared transaction as a problem. A working coordinator decides far sooner.
 pub(crate) const PREPARED_OVERDUE_MS: u64 = 60_000;
 
+/// How long a revocation waits for a node that is up to confirm it, in milliseconds. A node that has just lost its
+/// manager needs up to half of that to get the change from a peer, and to confirm it through one.
+pub const REVOCATION_WAIT_MS: u64 = 5000;
+/// How long a revocation waits for a node that seems to be down, in milliseconds. A node that has only lost its manager
+/// has turned to its peers by then.
+pub(crate) const REVOCATION_ABSENT_MS: u64 = 2500;
+/// The pause before the manager is asked again which nodes have confirmed a revocation, in milliseconds.
+pub const REVOCATION_POLL_MS: u64 = 20;
+
 /// Fewest characters of a new password.
 pub(crate) const PASSWORD_CHARS_MIN: usize = 8;
 

@@ -230,6 +230,7 @@ pub const CATCHES: &[Catch] = &[
     bug(AnswerUnstoredList, Users, 0, ""),
     bug(ChangeListAtOnce, Users, 0, ""),
     bug(NeverFetchList, Users, 0, ""),
+    bug(NeverBorrowList, Users, 0, "hears no manager"),
     bug(KeepDoorList, Users, 0, "judges by an old list"),
     bug(UnauditedChange, Users, 0, "0 audited"),
     bug(TrustAnyPassword, Rights, 0, "LogIn(Password(...Done"),

@@ -3,7 +3,8 @@
 //! The run checks that an acknowledged change is audited and never lost, that a dropped user does not come back on a
 //! node that has confirmed the drop, that a server's authenticator gets every new list, and that in the end one list is
 //! in force on all servers and on the nodes' disks. Between two periods of faults the manager loses its list, or gets
-//! an old one back, and must recover it from the nodes.
+//! an old one back, and must recover it from the nodes. At the end one node is cut off from the manager alone, and must
+//! still get and confirm a change.
 
 use crate::climate::Climate;
 use crate::process::ProcId;
@@ -18,6 +19,8 @@ use std::collections::BTreeMap;
 
 const NODES: usize = 3;
 const STORM_STEPS: usize = 120;
+/// The time in which a node that hears no manager gets a change from its peers, and confirms it through them.
+const BORROW_MS: u64 = 4000;
 const SETTLE_MS_MAX: u64 = 30_000;
 /// The request id for asking the manager which access list each node has confirmed. Every other request has the number
 /// of its user as its id.
@@ -43,6 +46,7 @@ pub fn run_users(seed: u64, planted: Planted) -> Result<(), String> {
     run.world.procs[MANAGER.0].list.durable = backup.filter(|_| seed.is_multiple_of(2));
     run.recover()?;
     run.storm()?;
+    run.drop_past_cut()?;
     let audited = run.world.audited.iter().filter(|entry| entry.user.is_some()).count();
     if run.acks == 0 || audited != run.acks {
         return Err(format!("{} changes were acknowledged, and {audited} audited", run.acks));
@@ -111,6 +115,25 @@ impl Run {
         self.settle()?;
         self.is_recovering = false;
         self.check()
+    }
+
+    /// Drops a new user while one node reaches only its peers.
+    fn drop_past_cut(&mut self) -> Result<(), String> {
+        let (user, proc) = (self.users.len(), ProcId(1 + self.rng.below(NODES as u64) as usize));
+        let (id, added) = (RequestId(user as u64), User::new(user as u128, &name(user), Rights::default()));
+        self.pass(BORROW_MS)?;
+        self.users.push(Fate::Adding);
+        self.world.administer(id, AccessRequest::Change(Change::AddUser(added)));
+        self.settle()?;
+        self.world.part(MANAGER, proc);
+        self.users[user] = Fate::Dropping;
+        self.world.administer(id, AccessRequest::Change(Change::DropUser(name(user))));
+        self.pass(BORROW_MS)?;
+        let confirmed = self.world.node_id(proc).and_then(|node| self.confirmed.get(&node));
+        match self.users[user] {
+            Fate::Dropped(version) if confirmed >= Some(&version) => self.settle(),
+            _ => Err(format!("{} hears no manager, and has not confirmed a drop", self.world.name_of(proc))),
+        }
     }
 
     /// Ends all faults, and waits until every server has the manager's list.

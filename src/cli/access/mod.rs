@@ -9,13 +9,16 @@ pub(super) mod users;
 
 pub(super) use security::security_statuses;
 
-use super::ask::with_names;
+use super::ask::{ask_one, with_names};
 use super::exit::{CommandResult, Exit, Failure};
 use super::interrupt;
 use super::output::{Output, cells, object};
 use crate::limits::ACCESS_CONFIRM_MS;
 use gtstore_access::admin::{AccessReply, AccessRequest, Change, Link, Refusal, Standing, UserEdit};
 use gtstore_access::{CHANNELS, Pattern, Version};
+use gtstore_admin::limits::REVOCATION_POLL_MS;
+use gtstore_admin::revocation::{self, Spread};
+use gtstore_admin::survey;
 use gtstore_client::{Store, Target};
 use gtstore_net::random;
 use gtstore_ports::redis::run::Database;
@@ -114,28 +117,50 @@ impl Changed {
     /// not.
     pub(super) fn confirm(store: &mut Store, version: Version) -> Self {
         let until = Instant::now() + Duration::from_millis(ACCESS_CONFIRM_MS);
-        let unconfirmed = loop {
-            let Ok(standing) = standing(store) else { break None };
+        while let Ok(standing) = standing(store) {
             let nodes = standing.unconfirmed(version);
             let is_expected = nodes.iter().any(|(_, link)| matches!(link, Link::Certified(_)));
             if !is_expected || Instant::now() >= until || interrupt::sleep(ASK_AGAIN).is_err() {
-                break Some(nodes);
+                return Self::warning_of(store, version, nodes);
             }
-        };
-        if unconfirmed.is_none() {
-            say(
-                "warning: the manager could not be asked which nodes have the change; see 'gtstore security status'",
-            );
         }
-        for (node, link) in unconfirmed.iter().flatten() {
+        say(
+            "warning: the manager could not be asked which nodes have the change; see 'gtstore security status'",
+        );
+        Self { version, unconfirmed: None }
+    }
+
+    /// Waits until every node that is up has a version of the access list that revokes something, and warns of the
+    /// others. It fails with "outcome unknown" if that does not come about.
+    pub(super) fn enforce(store: &mut Store, version: Version) -> Result<Self, Failure> {
+        let (began, unknown) =
+            (Instant::now(), |why: String| Failure::new(Exit::Unknown, revocation::unknown(&why)));
+        loop {
+            let standing = standing(store).map_err(|failure| unknown(failure.text))?;
+            let status = ask_one(store, Target::Manager, &survey::status()).map_err(unknown)?;
+            let waited_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+            match revocation::spread(&standing, &status, version, waited_ms) {
+                Spread::Complete => {
+                    return Ok(Self::warning_of(store, version, standing.unconfirmed(version)));
+                }
+                Spread::Pending => interrupt::sleep(Duration::from_millis(REVOCATION_POLL_MS))?,
+                Spread::Lacking(nodes) => {
+                    return Err(Failure::new(Exit::Unknown, with_names(store, &revocation::lacking(&nodes))));
+                }
+            }
+        }
+    }
+
+    fn warning_of(store: &mut Store, version: Version, unconfirmed: Vec<(NodeId, Link)>) -> Self {
+        for (node, link) in &unconfirmed {
             let why = match link {
-                Link::Away => "is not connected to the manager, and keeps the earlier rules until it is",
+                Link::Away => "is not connected to the manager, and gets the change when it is back",
                 Link::Plain => "runs without a certificate, and lets anybody in",
                 Link::Certified(_) => "has not confirmed the change; see its log",
             };
             say(with_names(store, &format!("warning: node {node} {why}")));
         }
-        Self { version, unconfirmed }
+        Self { version, unconfirmed: Some(unconfirmed) }
     }
 
     /// The fields of every change in JSON.
@@ -152,9 +177,10 @@ impl Changed {
 }
 
 fn change(store: &mut Store, change: Change) -> Result<Changed, Failure> {
+    let revokes = change.revokes();
     let reply = ask(store, &Target::Manager, &AccessRequest::Change(change))?;
     let AccessReply::Changed(version) = reply else { return Err(unexpected()) };
-    Ok(Changed::confirm(store, version))
+    if revokes { Changed::enforce(store, version) } else { Ok(Changed::confirm(store, version)) }
 }
 
 pub(super) fn standing(store: &mut Store) -> Result<Standing, Failure> {

@@ -23,6 +23,11 @@ pub(crate) enum PasswordSource {
 
 /// The hash of a new password; `None` if there is no terminal to ask at, or nothing was typed after `prompt`.
 pub(super) fn new_hash(source: PasswordSource, prompt: &str) -> Result<Option<PasswordHash>, Failure> {
+    new_password(source, prompt)?.as_ref().map(hash).transpose()
+}
+
+/// Like [`new_hash`], for a caller that logs in with the password.
+pub(super) fn new_password(source: PasswordSource, prompt: &str) -> Result<Option<Secret>, Failure> {
     let line = match source {
         PasswordSource::Stdin if !io::stdin().is_terminal() => terminal::read_line()?.unwrap_or_default(),
         PasswordSource::Stdin | PasswordSource::Terminal if io::stdin().is_terminal() => {
@@ -39,11 +44,14 @@ pub(super) fn new_hash(source: PasswordSource, prompt: &str) -> Result<Option<Pa
         PasswordSource::Stdin | PasswordSource::Terminal | PasswordSource::Nowhere => return Ok(None),
     };
     let password = checked(&line)?;
+    if password.trim() != password {
+        say("note: the password begins or ends with white space, which clients must send too");
+    }
     if !password.is_ascii() {
         say("note: the password is not ASCII. It is compared as typed here, \
              and other systems may compose accents differently");
     }
-    hash(&Secret::new(password)).map(Some)
+    Ok(Some(Secret::new(password)))
 }
 
 pub(crate) fn hash(password: &Secret) -> Result<PasswordHash, Failure> {

@@ -1,10 +1,11 @@
 //! `whoami`, and `user add`, `passwd` and `list`.
 
-use super::password::{PasswordSource, new_hash};
-use super::{ask, change, random_bits, unexpected};
+use super::password::{self, PasswordSource, new_hash, new_password};
+use super::{Changed, ask, change, random_bits, unexpected};
 use crate::exit::{CommandResult, Failure};
 use crate::options::Format;
 use crate::output::{Output, bytes_cell, cell, object, plain};
+use crate::{credentials, interrupt};
 use gtstore_access::admin::{AccessReply, AccessRequest, CallerInfo, Change, UserEdit, UserInfo};
 use gtstore_access::{Rights, User};
 use gtstore_admin::access::{json_user, texts};
@@ -43,7 +44,8 @@ pub(crate) fn passwd(
     let name = name.map_or_else(|| own_name(&caller), |name| Ok(name.to_owned()))?;
     let missing =
         || Failure::usage_of("user", "type the password at a terminal, or pipe it in with --password-stdin");
-    let hash = new_hash(password, &format!("New password for {name}: "))?.ok_or_else(missing)?;
+    let secret = new_password(password, &format!("New password for {name}: "))?.ok_or_else(missing)?;
+    let hash = password::hash(&secret)?;
     let done = format!("set the password of {name}");
     if caller.proved_by != "password" || own_name(&caller)? != name {
         let edit = UserEdit { password: Some(Some(hash)), ..UserEdit::default() };
@@ -51,9 +53,10 @@ pub(crate) fn passwd(
     }
     let reply = ask(store, &Target::Manager, &AccessRequest::OwnPassword(hash))?;
     let AccessReply::Changed(version) = reply else { return Err(unexpected()) };
-    // Changing the password has ended this connection's login. So the command cannot ask the manager which nodes have
-    // confirmed the change.
-    super::Changed { version, unconfirmed: None }.print(out, &format!("{done}; log in with the new one"))
+    // The change has ended this connection's login, so the manager is asked about the nodes with the new password.
+    let login = credentials::current().with_password(&name, secret.expose());
+    let store = &mut interrupt::open_store_with(store.options().clone(), login)?;
+    Changed::enforce(store, version)?.print(out, &format!("{done}; log in with the new one"))
 }
 
 pub(crate) fn list(store: &mut Store, out: &mut Output<'_>) -> CommandResult {

@@ -202,7 +202,7 @@ pub(crate) fn revoke(store: &mut Store, out: &mut Output<'_>, which: &str) -> Co
         Some(record) => format!("revoked {} ({id})", record.name),
         None => format!("revoked {id}, of which the manager had no record"),
     };
-    Changed::confirm(store, version).print(out, &done)
+    Changed::enforce(store, version)?.print(out, &done)
 }
 
 pub(crate) fn revoke_id(store: &mut Store, id: Holder) -> CommandResult {

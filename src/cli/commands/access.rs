@@ -331,8 +331,8 @@ Elsewhere 'add' makes a user without a password, which logs in with a token or a
 'passwd' without a name changes the password with which you have logged in.
 
 'set' replaces each part that is given, and keeps the others. 'drop' also ends the user's
-sessions, tokens and certificates. All but your own 'passwd' need the role admin. A change
-names the nodes that have not confirmed it; they get it when they connect to the manager.
+sessions, tokens and certificates. All but your own 'passwd' need the role admin. 'set',
+'passwd' and 'drop' exit with 5 if a node that is up has not confirmed the change in 5 seconds.
 ";
 
 const TOKEN_HELP: &str = "\

@@ -83,6 +83,17 @@ impl Change {
         check_admin(list, by)
     }
 
+    /// Whether this change may end a login or take a right away, and so must hold at every node before it counts as
+    /// done. A forced `Close` does not wait for the nodes, since it is meant to lock some of them out.
+    #[must_use]
+    pub fn revokes(&self) -> bool {
+        match self {
+            Change::SetUser { .. } | Change::DropUser(_) | Change::RevokeToken(_) => true,
+            Change::Close { is_forced, .. } => !is_forced,
+            Change::AddUser(_) | Change::AddToken { .. } | Change::Open | Change::Audit(_) => false,
+        }
+    }
+
     /// The name of the command that makes this change, and what it changes, for the audit.
     #[must_use]
     pub fn words(&self) -> (&'static str, String) {

@@ -2,14 +2,21 @@
 //!
 //! A list is in force as soon as it arrives, so that a full disk cannot keep a dropped user in. It is confirmed once it
 //! is durable. Only a manager that has shown a member's certificate is listened to.
+//!
+//! A node of a secure cluster that hears no manager *borrows* a newer list from a peer. It returns to the manager's
+//! list once that sends one, and offers a borrowed list to nobody. So a peer's list never overrules a manager.
+//!
+//! The stored list may have missed revocations. So after its start a node of a secure cluster *doubts* it, and lets no
+//! user in, until the manager has answered or the peers have had time to.
 
 use super::exposure::Exposure;
 use super::io::{NodeInput, Output};
 use super::list::{AccessList, Mode, Version};
-use super::sync::{ToManager, ToNode};
-use crate::limits::ACCESS_STORE_RETRY_MS;
+use super::sync::{Asking, ToManager, ToNode};
+use crate::limits::{ACCESS_IN_TOUCH_MS, ACCESS_STORE_RETRY_MS};
+use gtstore_protocol::limits::access::ACCESS_ROLL_CALL_MS;
 use gtstore_protocol::mutant::{Mutant, Planted};
-use gtstore_protocol::types::{ClusterId, ConnId, Instant};
+use gtstore_protocol::types::{ClusterId, ConnId, Instant, NodeId};
 use std::sync::Arc;
 
 /// A node's copy of the list.
@@ -19,12 +26,29 @@ pub struct NodeCopy {
     pub exposure: Exposure,
     /// The latest connection to the manager, if the manager has shown a member's certificate on it.
     pub link: Option<ConnId>,
+    linked_at: Instant,
+    /// The node has every list that the manager had at this time.
+    vouched_at: Option<Instant>,
+    /// The latest list from a manager or from the data directory, which came at `own_at`.
+    own: Arc<AccessList>,
+    own_at: Instant,
+    /// `own`, or a newer list that was borrowed at `borrowed_at`.
     current: Arc<AccessList>,
+    borrowed_at: Instant,
+    doubt: Doubt,
     stored: Arc<AccessList>,
     disk: Disk,
     /// The cluster id from the latest connection to the manager. The handshake has checked it against the node's own
     /// id, if the node has one.
     cluster_id: ClusterId,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Doubt {
+    /// The node is still being opened, so its wait has not begun.
+    Opening,
+    Until(Instant),
+    Over,
 }
 
 #[derive(Debug)]
@@ -50,33 +74,59 @@ impl NodeCopy {
             log::info!("no access list yet: nobody is served until the manager has sent it, over TLS");
         }
         exposure.warn(list.mode);
-        Ok(Self { exposure, planted, ..Self::new(list) })
+        let is_doubted = list.mode.is_closed() && !list.is_awaited() && !planted.is(Mutant::TrustStoredList);
+        let doubt = if is_doubted { Doubt::Opening } else { Doubt::Over };
+        Ok(Self { planted, exposure, doubt, ..Self::new(list) })
     }
 
     pub fn new(list: AccessList) -> Self {
         let (cluster_id, current) = (list.cluster_id, Arc::new(list));
-        let (planted, exposure, stored) = (Planted::NONE, Exposure::default(), Arc::clone(&current));
-        Self { planted, exposure, link: None, current, stored, disk: Disk::Idle, cluster_id }
+        Self {
+            planted: Planted::NONE,
+            exposure: Exposure::default(),
+            link: None,
+            linked_at: Instant(0),
+            vouched_at: None,
+            own: Arc::clone(&current),
+            own_at: Instant(0),
+            stored: Arc::clone(&current),
+            current,
+            borrowed_at: Instant(0),
+            doubt: Doubt::Over,
+            disk: Disk::Idle,
+            cluster_id,
+        }
     }
 
     pub fn handle(&mut self, now: Instant, input: NodeInput) -> Vec<Output> {
-        let (before, mut out) = (Arc::clone(&self.current), Vec::new());
+        let (before, had_doubt, mut out) = (Arc::clone(&self.current), self.doubt != Doubt::Over, Vec::new());
         match input {
             NodeInput::Linked { conn, cluster_id, proof } => {
                 self.link = proof.is_some_and(|proof| proof.is_member()).then_some(conn);
-                self.cluster_id = cluster_id;
+                (self.cluster_id, self.linked_at) = (cluster_id, now);
                 out.extend(self.holds());
             }
             NodeInput::Manager { conn, .. } if self.link != Some(conn) => {}
             NodeInput::Manager { conn, message: ToNode::Fetch } => {
-                out.push(Output::Manager { conn, message: ToManager::List(Arc::clone(&self.current)) });
+                out.push(Output::Manager { conn, message: ToManager::List(Arc::clone(&self.own)) });
             }
             NodeInput::Manager { message: ToNode::List(list), .. } => {
-                let is_newer = Some(list.version) > self.version_of(&self.current)
-                    || self.planted.is(Mutant::TakeOlderList);
-                if is_newer && list.cluster_id == self.cluster_id && list.mode != Mode::Open {
-                    self.current = list;
+                let takes_any = self.planted.is(Mutant::TakeOlderList);
+                let is_ours = list.cluster_id == self.cluster_id && list.mode != Mode::Open;
+                if is_ours && (takes_any || Some(list.version) > self.version_of(&self.own)) {
+                    if takes_any || Some(list.version) >= self.version_of(&self.current) {
+                        self.current = Arc::clone(&list);
+                    }
+                    (self.own, self.own_at) = (list, now);
                     out.extend(self.holds().filter(|_| self.planted.is(Mutant::ConfirmUnstoredList)));
+                }
+            }
+            NodeInput::Joined => self.vouch(self.linked_at),
+            NodeInput::Answered { asked } => self.vouch(asked),
+            NodeInput::Lent(list) => {
+                let is_ours = list.cluster_id == self.cluster_id && list.mode != Mode::Open;
+                if is_ours && self.asking(now).is_some_and(|asking| list.version > asking.current) {
+                    (self.current, self.borrowed_at) = (list, now);
                 }
             }
             NodeInput::Stored(outcome) => match std::mem::replace(&mut self.disk, Disk::Idle) {
@@ -90,15 +140,33 @@ impl NodeCopy {
             },
         }
         out.extend(self.store_when_due(now));
-        if self.exposure.note_change(&before, &self.current) && !self.planted.is(Mutant::KeepDoorList) {
+        let is_changed = self.exposure.note_change(&before, &self.current);
+        if (is_changed || (had_doubt && self.doubt == Doubt::Over)) && !self.planted.is(Mutant::KeepDoorList)
+        {
             out.push(Output::InForce);
         }
         out
     }
 
+    /// Ends the doubt of a node that has waited long enough for a manager and for its peers.
+    pub fn end_doubt_when_due(&mut self, now: Instant) -> Option<Output> {
+        match self.doubt {
+            Doubt::Opening => self.doubt = Doubt::Until(now.after_ms(ACCESS_ROLL_CALL_MS)),
+            Doubt::Until(until) if until <= now => {
+                log::warn!(
+                    "no manager answers, so users are let in by the newest access list that this node has found"
+                );
+                self.doubt = Doubt::Over;
+                return Some(Output::InForce);
+            }
+            Doubt::Until(_) | Doubt::Over => {}
+        }
+        None
+    }
+
     /// Begins to store the list in force, unless it is durable, or a write runs or has just failed.
     pub fn store_when_due(&mut self, now: Instant) -> Option<Output> {
-        if self.deadline().is_some_and(|due| due <= now) {
+        if matches!(self.disk, Disk::Failed { retry_at } if retry_at <= now) {
             self.disk = Disk::Idle;
         }
         (matches!(self.disk, Disk::Idle) && !Arc::ptr_eq(&self.current, &self.stored)).then(|| {
@@ -107,10 +175,50 @@ impl NodeCopy {
         })
     }
 
-    /// The list in force.
+    /// The newest list that the node has.
     #[must_use]
     pub fn list(&self) -> &Arc<AccessList> {
         &self.current
+    }
+
+    /// The list by which clients are let in. While the node doubts its list, that is one which counts as awaited: it
+    /// asks users to try again, and still knows the revoked certificates.
+    #[must_use]
+    pub fn admitting(&self) -> Arc<AccessList> {
+        match self.doubt {
+            Doubt::Over => Arc::clone(&self.current),
+            Doubt::Opening | Doubt::Until(_) => {
+                Arc::new(AccessList { cluster_id: ClusterId(0), ..AccessList::clone(&self.current) })
+            }
+        }
+    }
+
+    /// The question for the peers, if this node hears no manager. Only a secure cluster has one, because only there do
+    /// all peers show certificates.
+    #[must_use]
+    pub fn asking(&self, now: Instant) -> Option<Asking> {
+        let is_in_touch = self.vouched_at.is_some_and(|at| now < at.after_ms(ACCESS_IN_TOUCH_MS));
+        let asking = Asking { current: self.version_of(&self.current)?, stored: self.stored.version };
+        (self.is_secure() && !is_in_touch && !self.planted.is(Mutant::NeverBorrowList)).then_some(asking)
+    }
+
+    /// The reply to a peer's question, if this node has a newer list.
+    #[must_use]
+    pub fn lend(&self, asking: Asking) -> Option<&Arc<AccessList>> {
+        (self.is_secure() && self.own.version > asking.current).then_some(&self.own)
+    }
+
+    /// The message that tells the manager which list a peer has stored.
+    #[must_use]
+    pub fn relay(&self, node: NodeId, Asking { stored, .. }: Asking) -> Option<Output> {
+        let conn = self.link.filter(|_| self.is_secure())?;
+        Some(Output::Manager { conn, message: ToManager::Heard { node, stored } })
+    }
+
+    /// Whether the node has a list, and that list requires logins and certificates.
+    #[must_use]
+    pub fn is_secure(&self) -> bool {
+        self.current.mode.is_closed() && !self.current.is_awaited()
     }
 
     /// When a failed write is repeated.
@@ -118,10 +226,19 @@ impl NodeCopy {
         if let Disk::Failed { retry_at } = self.disk { Some(retry_at) } else { None }
     }
 
+    /// Notes that the manager has sent all lists that it had at the time `at`. It sends a list before any later reply.
+    fn vouch(&mut self, at: Instant) {
+        (self.vouched_at, self.doubt) = (self.vouched_at.max(Some(at)), Doubt::Over);
+        // A manager that has sent nothing since may have lost its list, and be about to recover it.
+        if at > self.borrowed_at && self.own_at >= self.borrowed_at {
+            self.current = Arc::clone(&self.own);
+        }
+    }
+
     fn holds(&self) -> Option<Output> {
         let stored = if self.planted.is(Mutant::ConfirmUnstoredList) { &self.current } else { &self.stored };
         let message =
-            ToManager::Holds { current: self.version_of(&self.current), stored: self.version_of(stored) };
+            ToManager::Holds { current: self.version_of(&self.own), stored: self.version_of(stored) };
         Some(Output::Manager { conn: self.link?, message })
     }
 

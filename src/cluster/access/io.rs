@@ -8,7 +8,7 @@ use super::list::AccessList;
 use super::sync::{ToManager, ToNode};
 use bytes::Bytes;
 use gtstore_protocol::certificate::Proof;
-use gtstore_protocol::types::{ClusterId, ConnId, RequestId, WallMs};
+use gtstore_protocol::types::{ClusterId, ConnId, Instant, RequestId, WallMs};
 use gtstore_protocol::wire::certs::{Application, Applying};
 use std::sync::Arc;
 
@@ -36,6 +36,12 @@ pub enum NodeInput {
     Linked { conn: ConnId, cluster_id: ClusterId, proof: Option<Proof> },
     /// A message for which `Node::takes_access` holds.
     Manager { conn: ConnId, message: ToNode },
+    /// The manager has admitted this node on the present link.
+    Joined,
+    /// The manager has answered a message that this node sent at the time `asked`.
+    Answered { asked: Instant },
+    /// A peer's reply to [`Asking`](super::sync::Asking).
+    Lent(Arc<AccessList>),
     /// The outcome of [`Output::Store`].
     Stored(Result<(), String>),
 }

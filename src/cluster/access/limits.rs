@@ -17,6 +17,9 @@ pub(crate) const ACCESS_WAITING_MAX: usize = 1024;
 pub(crate) const ACCESS_RECOVERY_MS: u64 = 10 * 60 * 1000;
 /// Pause before a node tries again to store a list that its disk refused.
 pub(crate) const ACCESS_STORE_RETRY_MS: u64 = 1000;
+/// How long a manager's reply shows that a node is in touch, in milliseconds. A node asks twice a second. The manager
+/// keeps a version that a peer has passed on for as long.
+pub(crate) const ACCESS_IN_TOUCH_MS: u64 = 1500;
 /// Most clients without a login or without TLS that a server remembers and lists: more than anybody reads.
 pub(crate) const CLIENTS_LISTED_MAX: usize = 64;
 

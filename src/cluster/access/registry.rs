@@ -13,7 +13,7 @@ use super::admin::{Link, Refusal, Standing};
 use super::file::Start;
 use super::list::{AccessList, Mode, Version};
 use super::sync::{ToManager, ToNode};
-use crate::limits::{ACCESS_RECOVERY_MS, ACCESS_WAITING_MAX};
+use crate::limits::{ACCESS_IN_TOUCH_MS, ACCESS_RECOVERY_MS, ACCESS_WAITING_MAX};
 use core::net::SocketAddr;
 use gtstore_protocol::certificate::{Holder, Proof};
 use gtstore_protocol::limits::access::ACCESS_ROLL_CALL_MS;
@@ -78,6 +78,8 @@ pub struct Registry<W> {
     origin: Start,
     members: BTreeSet<NodeId>,
     links: BTreeMap<ConnId, NodeLink>,
+    /// The versions that peers have lately passed on for members that hear no manager.
+    relayed: BTreeMap<NodeId, Relayed>,
     /// Present after a start, for as long as the manager accepts a newer list from a node.
     recovery: Option<Recovery>,
 }
@@ -98,6 +100,12 @@ struct NodeLink {
     node: Option<NodeId>,
     /// The node's versions of the list; `None` until it has reported them.
     holds: Option<Holds>,
+}
+
+#[derive(Debug)]
+struct Relayed {
+    stored: Version,
+    until: Instant,
 }
 
 #[derive(Debug)]
@@ -122,7 +130,8 @@ impl<W> Registry<W> {
             Some(Recovery { until: now.after_ms(ACCESS_ROLL_CALL_MS), heard: BTreeSet::new(), ends: None });
         let stored = Arc::new(list);
         let (latest, waiting, links) = (Arc::clone(&stored), Vec::new(), BTreeMap::new());
-        Self { planted, stored, latest, storing: None, waiting, origin, members, links, recovery }
+        let relayed = BTreeMap::new();
+        Self { planted, stored, latest, storing: None, waiting, origin, members, links, relayed, recovery }
     }
 
     /// Handles one event.
@@ -172,6 +181,11 @@ impl<W> Registry<W> {
         }
         self.work(now, out);
         Ok(())
+    }
+
+    /// Forgets the relayed versions of nodes that have stopped asking their peers, and so may be down.
+    pub fn expire_relayed(&mut self, now: Instant) {
+        self.relayed.retain(|_, relayed| now < relayed.until);
     }
 
     /// Ends the period after a start in which the manager adopts a newer access list from a node.
@@ -224,7 +238,15 @@ impl<W> Registry<W> {
             holds => Link::Certified(holds.as_ref().and_then(|holds| holds.stored)),
         };
         let links: BTreeMap<_, _> = self.links.values().filter_map(|it| Some((it.node?, link(it)))).collect();
-        let nodes = self.members.iter().map(|&node| (node, links.get(&node).copied().unwrap_or(Link::Away)));
+        let nodes = self.members.iter().map(|&node| {
+            let relayed = self.relayed.get(&node).map(|relayed| relayed.stored);
+            let link = match links.get(&node) {
+                Some(&Link::Certified(stored)) => Link::Certified(stored.max(relayed)),
+                None if relayed.is_some() => Link::Certified(relayed),
+                link => link.copied().unwrap_or(Link::Away),
+            };
+            (node, link)
+        });
         let AccessList { mode, version, ref audited, .. } = *self.stored;
         Standing { mode, version, audited: audited.clone(), nodes: nodes.collect() }
     }
@@ -267,6 +289,11 @@ impl<W> Registry<W> {
                     out.push(Output::Node(conn, ToNode::Fetch));
                 }
                 out.extend((current > latest && !takes_lists).then_some(Output::Diverged(peer)));
+            }
+            ToManager::Heard { node, stored } => {
+                if self.members.contains(&node) {
+                    self.relayed.insert(node, Relayed { stored, until: now.after_ms(ACCESS_IN_TOUCH_MS) });
+                }
             }
             ToManager::List(list) => {
                 let is_ours = list.cluster_id == self.origin.cluster_id && list.mode != Mode::Open;

@@ -9,9 +9,18 @@
 //! ```
 //! These messages pass only if both sides have shown a member's certificate. Nothing is repeated, since a lost message
 //! ends the connection.
+//!
+//! From level 13 on, a node of a secure cluster that hears no manager asks its peers instead, twice a second:
+//!
+//! ```text
+//! node                     peer                          manager
+//!   | -- Asking ----------> | -- Heard (its version) ---> |
+//!   | <- the list --------- |                                 if the peer's is newer
+//! ```
 
 use super::list::{AccessList, Version};
-use gtstore_protocol::wire::layout::messages;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::layout::{messages, structs};
 use std::sync::Arc;
 
 /// From a node to the manager.
@@ -26,6 +35,17 @@ pub enum ToManager {
     },
     /// The reply to `Fetch`.
     List(Arc<AccessList>),
+    /// A peer that hears no manager has this version on its disk. It needs level 13.
+    Heard { node: NodeId, stored: Version },
+}
+
+/// A node's question to a peer for a newer list.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Asking {
+    /// The version of the list in force.
+    pub current: Version,
+    /// The version of the list on the node's disk.
+    pub stored: Version,
 }
 
 /// From the manager to a node.
@@ -37,10 +57,15 @@ pub enum ToNode {
     Fetch,
 }
 
+structs! {
+    Asking { current, stored }
+}
+
 messages! {
     ToManager {
         0xa1 => Holds { current, stored },
         0xa2 => List(list),
+        0xa3 => Heard { node, stored },
     }
     ToNode {
         0xb1 => List(list),

@@ -43,6 +43,9 @@ pub(crate) const RELAY_HEARD_MS: u64 = 3 * GROUP_BEAT_MS;
 /// close of the client's connection may arrive right behind the request. That client has had the change made by another
 /// manager, and may have undone it since.
 pub(crate) const RELAY_DELAY_MS: u64 = 5;
+/// How long a standby that hears no acting manager still serves keys over HTTP, in milliseconds. A takeover ends
+/// sooner.
+pub(crate) const STANDBY_LIST_MS: u64 = 3000;
 /// How long a standby holds a request during a takeover, in milliseconds. Together with one heartbeat interval it stays
 /// below `CLIENT_HOP_MS`.
 pub(crate) const RELAY_HOLD_MS: u64 = 500;

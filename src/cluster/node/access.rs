@@ -1,12 +1,18 @@
-//! The node's answers to the server's questions about access.
+//! The node's answers to the server's questions about access, and the access list's way from peer to peer.
 
 use super::Node;
+use super::base::Requester;
+use super::io::{Lane, Output};
+use bytes::Bytes;
 use gtstore_access::admin::{AccessReply, Refusal};
 use gtstore_access::copy::NodeCopy;
 use gtstore_access::sync::ToNode;
-use gtstore_access::{AccessList, Asked};
-use gtstore_protocol::types::ConnId;
+use gtstore_access::{AccessList, Asked, NodeInput};
+use gtstore_protocol::ring::Level;
+use gtstore_protocol::types::{ConnId, NodeId};
 use gtstore_protocol::wire::client::ClientReply;
+use gtstore_protocol::wire::field::{decode, encode};
+use gtstore_protocol::wire::peer::{ClusterReply, PeerRequest};
 use std::sync::Arc;
 
 impl Node {
@@ -16,7 +22,53 @@ impl Node {
         Self { access, ..self }
     }
 
-    /// The access list in force.
+    pub(super) fn tell_access(&mut self, input: NodeInput) {
+        let outputs = self.access.handle(self.env.now(), input);
+        self.env.base.out.extend(outputs.into_iter().map(Output::Access));
+    }
+
+    pub(super) fn tick_access(&mut self) {
+        let now = self.env.now();
+        let outputs = [self.access.store_when_due(now), self.access.end_doubt_when_due(now)];
+        self.env.base.out.extend(outputs.into_iter().flatten().map(Output::Access));
+    }
+
+    /// Asks the neighbours for a newer access list, if no manager answers.
+    pub(super) fn ask_peers_for_access(&mut self) {
+        let (base, peers) = (&mut self.env.base, &self.env.peers);
+        let Some(asking) = self.access.asking(base.now.mono).filter(|_| base.view.level() >= Level::THIRTEEN)
+        else {
+            return;
+        };
+        for peer in peers.neighbours() {
+            base.notify(peer, Lane::Foreground, PeerRequest::AskAccess(encode(&asking)));
+        }
+    }
+
+    /// Answers a peer that hears no manager, and tells the manager which list that peer has.
+    pub(super) fn lend_access(&mut self, requester: Requester, peer: NodeId, asking: Bytes) {
+        let Ok(asking) = decode(asking) else { return };
+        if let Some(list) = self.access.lend(asking) {
+            self.env.base.reply(requester, ClusterReply::Access(encode(list.as_ref())));
+        }
+        self.env.base.out.extend(self.access.relay(peer, asking).map(Output::Access));
+    }
+
+    pub(super) fn borrow_access(&mut self, list: &[u8]) {
+        // The list must not pin the receive buffer.
+        match decode(Bytes::copy_from_slice(list)) {
+            Ok(list) => self.tell_access(NodeInput::Lent(Arc::new(list))),
+            Err(error) => log::warn!("a peer's access list cannot be read: {error}"),
+        }
+    }
+
+    /// The access list by which clients are let in. Just after a start it lets in no user.
+    #[must_use]
+    pub fn admitting_list(&self) -> Arc<AccessList> {
+        self.access.admitting()
+    }
+
+    /// The newest access list that the node has.
     #[must_use]
     pub fn access_list(&self) -> &Arc<AccessList> {
         self.access.list()

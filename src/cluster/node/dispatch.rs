@@ -65,9 +65,7 @@ impl Node {
                 self.settle_failovers();
             }
             Input::Manager(message) => self.on_manager(message),
-            Input::Access(input) => {
-                env.base.out.extend(self.access.handle(now, input).into_iter().map(Output::Access));
-            }
+            Input::Access(input) => self.tell_access(input),
             Input::Disk(event) => self.on_disk(event),
             Input::Read(done) => {
                 if let Some(id) = env.base.disk_waits.on_read(done, &mut env.replica.engine) {
@@ -346,6 +344,7 @@ impl Node {
             PeerRequest::Down { nodes, hops } => peers.hear_of_deaths(nodes, hops, base),
             PeerRequest::Gossip { rumors } => self.on_gossip(requester, &rumors),
             PeerRequest::Post(post) => self.channels.on_post(requester, from, *post, &mut self.env),
+            PeerRequest::AskAccess(asking) => self.lend_access(requester, from, asking),
             PeerRequest::AskRedisAddr => {
                 let (redis, sentinel) = (base.options.redis_addr.clone(), base.options.sentinel_addr.clone());
                 let reply = match base.view.level() >= Level::TWELVE {
@@ -407,6 +406,7 @@ impl Node {
                 self.hear_rumors(&rumors);
                 self.note_informed(from, &rumors);
             }
+            ClusterReply::Access(list) => self.borrow_access(&list),
             ClusterReply::Time { asked, wall } => {
                 self.env.peers.note_clock(from, asked, wall, self.env.now());
             }
@@ -481,8 +481,7 @@ impl Node {
         self.upkeep.erasures.tick(&mut self.env);
         self.upkeep.backups.tick(&mut self.env);
         self.feed.tick(&mut self.env);
-        let store = self.access.store_when_due(self.env.now());
-        self.env.base.out.extend(store.map(Output::Access));
+        self.tick_access();
         self.drain();
         self.expire_flushes();
         self.settle_failovers();

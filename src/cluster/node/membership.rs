@@ -12,6 +12,7 @@ use super::io::{Lane, Output};
 use super::pending::Event;
 use crate::limits::REPORTS_UNANSWERED_MAX;
 use bytes::Bytes;
+use gtstore_access::NodeInput;
 use gtstore_protocol::limits::members::REPORT_MS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::{Changes, Fault, Level, Member, MemberState, Table, check_descent};
@@ -46,7 +47,10 @@ impl Node {
     pub(super) fn on_manager(&mut self, message: ManagerToNode) {
         self.reports_unanswered = 0;
         match message {
-            ManagerToNode::Joined { node, cluster_id } => self.on_joined(node, cluster_id),
+            ManagerToNode::Joined { node, cluster_id } => {
+                self.tell_access(NodeInput::Joined);
+                self.on_joined(node, cluster_id);
+            }
             ManagerToNode::Rejected { text } => self.on_rejected(&text),
             ManagerToNode::Contested { rival } => self.tell_manager(NodeToManager::Here { rival }),
             // Another process runs as this node. It may be using this very directory, which must then be left alone.
@@ -75,6 +79,7 @@ impl Node {
             ManagerToNode::LeaderRefused { keyspace, text } => self.on_leader_refused(keyspace, text),
             ManagerToNode::Flushed { keyspace, is_replaced } => self.on_flushed(keyspace, is_replaced),
             ManagerToNode::Time { asked, wall } => {
+                self.tell_access(NodeInput::Answered { asked });
                 self.flushes.manager_heard_at = Some(asked);
                 self.env.peers.clocks.note(NodeId(0), asked, wall, self.env.base.now.mono);
             }
@@ -140,6 +145,7 @@ impl Node {
         self.report_at = self.env.now().after_ms(REPORT_MS);
         self.sample_lasting();
         self.watch_manager();
+        self.ask_peers_for_access();
         if !self.is_manager_up || self.env.me() == NodeId(0) {
             return;
         }
@@ -174,13 +180,15 @@ impl Node {
         peers.all().filter(is_silent).chain((refuses_writes && is_new(me)).then_some(me)).collect()
     }
 
-    /// Asks the manager for a sign of life, if it belongs to a group and so may have been replaced. The connection to a
-    /// paused process never breaks.
+    /// Asks the manager for a sign of life, if it belongs to a group and so may have been replaced, or if this node
+    /// could miss a revocation. The connection to a paused process never breaks.
     fn watch_manager(&mut self) {
-        if !self.is_manager_up || self.table().is_some_and(|table| table.managers.addrs.is_empty()) {
+        let is_sole = self.table().is_some_and(|table| table.managers.addrs.is_empty());
+        if !self.is_manager_up || (is_sole && !self.access.is_secure()) {
             return;
         }
-        if self.reports_unanswered >= REPORTS_UNANSWERED_MAX
+        if !is_sole
+            && self.reports_unanswered >= REPORTS_UNANSWERED_MAX
             && !self.env.is_planted(Mutant::StayWithSilentManager)
         {
             return self.env.base.out.push(Output::ManagerIsSilent);

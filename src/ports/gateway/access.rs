@@ -10,13 +10,44 @@ use crate::auth::native;
 use crate::watch::need_of;
 use gtstore_access::{Caller, Keys, Need, Refusal, Role};
 use gtstore_protocol::client::{Call, Erasure, Item};
-use gtstore_protocol::http::{Header, Request, Response};
+use gtstore_protocol::http::{Header, Method, Request, Response};
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::text::host_of;
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::client::{self, Payload};
 use gtstore_protocol::wire::operator::OperatorRequest;
 use gtstore_protocol::wire::watch::Subject;
+
+/// Why a standby manager that is cut off serves no keys.
+pub(super) const LAPSED: &str =
+    "this manager hears no acting manager, so it may not know of revoked logins; ask a node";
+
+/// The beginnings of the paths that only report on the cluster, and need no right.
+const REPORTS: [&str; 10] = [
+    "/ui/",
+    "/healthz",
+    "/readyz",
+    "/metrics",
+    "/v1/about",
+    "/v1/cluster/",
+    "/v1/events",
+    "/v1/history/",
+    "/v1/keyspaces",
+    "/v1/openapi.json",
+];
+
+/// Whether a request may be answered under an access list that may lack revocations. An operator needs the reports most
+/// when the managers have lost their majority.
+pub(super) fn only_reports(request: &Request) -> bool {
+    let target = request.target();
+    let is_report = target == "/" || REPORTS.iter().any(|path| target.starts_with(path.as_bytes()));
+    target == "/v1/session"
+        || (is_report && matches!(request.method, Method::Get | Method::Head | Method::Options))
+}
+
+pub(super) fn lapsed() -> Response {
+    problem(503, "unavailable", LAPSED)
+}
 
 /// Checks the right to a route, and the caller's limits. `right` is the route's name and what the method needs there,
 /// or `None` for an unknown path.

@@ -191,6 +191,8 @@ pub struct Gateway {
     pub(crate) log_lines_dropped: u64,
     /// Whether the web console warns that the cluster is open.
     pub(crate) is_exposed: bool,
+    /// From this time on the access list of a standby manager may lack revocations. It is `None` at any other server.
+    pub(crate) list_lapses_at: Option<Instant>,
     /// Whether a storage node has ever been seen.
     has_nodes: bool,
     /// Bytes that the connections may still buffer.
@@ -355,6 +357,7 @@ impl Gateway {
             watches: 0,
             log_lines_dropped: 0,
             is_exposed: false,
+            list_lapses_at: None,
             has_nodes: options.holds_keys,
             free_bytes: HTTP_BYTES_MAX,
             budget: Budget::default(),
@@ -397,6 +400,9 @@ impl Gateway {
                     && self.free_bytes < HTTP_BODY_BYTES_MAX =>
             {
                 (false, !request.keeps, false, Err(problem::no_room()))
+            }
+            Ok(request) if self.has_lapsed_list(now) && !access::only_reports(request) => {
+                (request.method == Method::Head, !request.keeps, true, Err(access::lapsed()))
             }
             Ok(request) => {
                 let head_only = request.method == Method::Head;
@@ -494,6 +500,10 @@ impl Gateway {
         if let Some(requester) = requester {
             self.respond(now, requester, response, out);
         }
+    }
+
+    fn has_lapsed_list(&self, now: Now) -> bool {
+        self.list_lapses_at.is_some_and(|at| at <= now.mono)
     }
 
     /// Polls the local status for events.

@@ -133,6 +133,11 @@ impl Gateway {
     }
 
     pub(super) fn tick_streams(&mut self, now: Now, out: &mut Vec<Output>) {
+        while self.has_lapsed_list(now)
+            && let Some(&conn) = self.streams.subjects.keys().next()
+        {
+            self.fail_stream(now, conn, ("unavailable", super::access::LAPSED), out);
+        }
         while let Some(&(at, conn)) = self.streams.resting.first().filter(|rest| rest.0 <= now.mono) {
             self.streams.resting.remove(&(at, conn));
             self.tell_watcher(now, watcher::Input::Next(conn.0), out);

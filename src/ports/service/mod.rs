@@ -176,6 +176,11 @@ impl Service {
         self.gateway.iter_mut().for_each(|gateway| gateway.is_exposed = is_exposed);
     }
 
+    /// Sets the time from which a standby manager's access list may lack revocations. HTTP then only reports.
+    pub fn set_list_lapse(&mut self, at: Option<Instant>) {
+        self.gateway.iter_mut().for_each(|gateway| gateway.list_lapses_at = at);
+    }
+
     /// Lowers the caps on the memory of clients to suit a budget.
     pub fn set_budget(&mut self, budget: Budget) {
         (self.watches.budget, self.visits.budget) = (budget, budget);

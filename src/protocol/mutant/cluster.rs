@@ -165,6 +165,10 @@ with_strong_bugs! {
     ChangeListAtOnce,
     /// A manager never asks a node for its newer access list.
     NeverFetchList,
+    /// A node that hears no manager does not ask its peers for a newer access list.
+    NeverBorrowList,
+    /// A restarted node lets users in by its stored access list at once.
+    TrustStoredList,
     /// A node does not pass a new access list to its authenticator.
     KeepDoorList,
     /// The manager acknowledges a change of the access list without auditing it.

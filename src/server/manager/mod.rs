@@ -309,6 +309,7 @@ impl Driver for Process {
     }
 
     fn settle(&mut self, server: &mut Server) -> Result<(), String> {
+        server.service.set_list_lapse(self.group_member.list_lapse(server.now.mono));
         let is_due = self.group_member.deadline().is_some_and(|due| due <= server.now.mono);
         if is_due { self.handle(server, Input::Tick) } else { Ok(()) }
     }

@@ -165,7 +165,7 @@ fn run_once(
         outputs: Vec::new(),
         taken: None,
     };
-    server.set_list(process.node.access_list(), process.node.is_exposed());
+    server.set_list(&process.node.admitting_list(), process.node.is_exposed());
     server.ports.checkers.iter().for_each(|checkers| checkers.set_budget(process.node.budget()));
     process.introduce(&mut server);
     notify::started_when_ready(http)?;
@@ -497,7 +497,7 @@ impl Process<'_> {
             }
             Output::ManagerIsSilent => self.inputs.extend(links.leave_manager(net, now)),
             Output::Access(output) => {
-                server.carry_out_access(output.clone(), self.node.access_list(), self.node.is_exposed());
+                server.carry_out_access(output.clone(), &self.node.admitting_list(), self.node.is_exposed());
                 if *output == access::Output::InForce {
                     self.introduce(server);
                 }
@@ -549,7 +549,8 @@ impl Process<'_> {
         Ok(())
     }
 
-    /// Starts answering handshakes once the node has joined, and has an id and an access list.
+    /// Starts answering handshakes once the node has joined, and has an id and an access list. Announces the node
+    /// once it lets users in.
     fn introduce(&mut self, server: &mut Server) {
         let us = self.node.identity();
         let node = own_id(us);
@@ -557,7 +558,7 @@ impl Process<'_> {
             return;
         }
         server.net.set_identity(us);
-        if !std::mem::replace(&mut self.is_announced, true) {
+        if !self.node.admitting_list().is_awaited() && !std::mem::replace(&mut self.is_announced, true) {
             let addr = self.settings.advertised(self.settings.listen);
             announce(&format_args!("{NAME}: node {node} of cluster {} ready on {addr}", us.cluster_id));
         }

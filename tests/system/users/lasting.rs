@@ -20,6 +20,7 @@ fn a_node_stays_closed_through_a_restart_without_the_manager() {
     let (node, token) = (cluster.nodes[0].addr(), add_with_token(&cluster, "ann"));
     cluster.kill_all();
     cluster.start_node(0);
+    cluster.nodes[0].process().said.after(" ready on ");
     assert!(admits(&cluster, &node, &token));
     assert!(complaint(gtstore(&[("GTSTORE_MANAGER", &node)], &["get", "key"], "")).contains("is secure"));
 
@@ -41,10 +42,24 @@ fn a_node_that_misses_a_change_is_named_and_gets_it_when_it_returns() {
         dropped.status.success()
             && String::from_utf8_lossy(&dropped.stderr).contains(" is not connected to the manager")
     );
+    // The node comes back while no manager runs, so only its peer can tell it.
+    cluster.manager.kill();
     cluster.start_node(1);
+    cluster.nodes[1].process().said.after(" ready on ");
+    assert!(!admits(&cluster, &node, &token));
+    cluster.start_all();
     let is_confirmed = || json(&cluster, &["security", "status"])["servers"][2]["confirmed"] == true;
     wait_until("the node's confirmation", || is_confirmed().then_some(()));
-    assert!(!admits(&cluster, &node, &token));
+}
+
+#[test]
+fn a_revocation_that_a_paused_node_has_not_confirmed_is_no_success() {
+    let mut cluster = Cluster::secure(1, 1);
+    add_with_token(&cluster, "ann");
+    cluster.nodes[0].process().signal("STOP");
+    let dropped = cluster.run(&["user", "drop", "ann"]);
+    assert_eq!(dropped.status.code(), Some(5), "{dropped:?}");
+    assert!(complaint(dropped).contains("the earlier rules may still apply at "));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! What an applicant and the manager say to each other.
 
 use super::*;
+use gtstore_protocol::secret::Secret;
 use gtstore_protocol::wire::certs::Application;
 
 pub(super) fn applying() -> Vec<(&'static str, Applying)> {

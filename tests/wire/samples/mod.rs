@@ -10,6 +10,7 @@ mod channels;
 mod group;
 mod history;
 mod manager;
+mod openings;
 mod operator;
 mod peer;
 mod relay;
@@ -25,7 +26,6 @@ use gtstore_protocol::ring::{
     Change, Changes, Conflict, Durability, Keyspace, KeyspaceSettings, Level, Member, MemberState, Profile,
     Sector, Slot, Table,
 };
-use gtstore_protocol::secret::Secret;
 use gtstore_protocol::types::{
     Actor, ClientId, ClusterId, DiskUuid, Dot, Epoch, Fence, Health, Incarnation, KeyspaceId, Lived, NodeId,
     OpId, RequestId, Room, SectorId, Stamp, WallMs,
@@ -42,7 +42,7 @@ use gtstore_protocol::wire::client::{
 };
 use gtstore_protocol::wire::codec::{DecodeError, Writer};
 use gtstore_protocol::wire::frame::write_frame;
-use gtstore_protocol::wire::hello::{Hello, Login, Opening, RefusalCause, Refused, Role, Server, Welcome};
+use gtstore_protocol::wire::hello::Opening;
 use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::operator::{OperatorReply, OperatorRequest};
 use gtstore_protocol::wire::peer::{
@@ -214,6 +214,7 @@ family!(PeerRequest {
     AskAfter,
     Post,
     AskRedisAddr,
+    AskAccess,
     Down,
     AskClusterTime,
     Usage,
@@ -258,6 +259,7 @@ family!(
         Changes,
         Time,
         RedisAddr,
+        Access,
         Woken,
         Names,
         ClusterTime,
@@ -304,7 +306,7 @@ family!(ManagerToNode {
 /// Every sample of every family.
 pub fn all() -> Vec<Sample> {
     let mut out = Vec::new();
-    samples_of(openings(), &mut out);
+    samples_of(openings::all(), &mut out);
     samples_of(client_requests(), &mut out);
     samples_of(client_replies(), &mut out);
     samples_of([peer::requests(), watch::polls(), channels::posts(), waiters::requests()].concat(), &mut out);
@@ -518,43 +520,6 @@ fn reason_has_a_sample(reason: Reason) -> bool {
         | Reason::DiskFull { .. }
         | Reason::Unreadable { .. } => REASONS.iter().any(|entry| entry.1 == reason),
     }
-}
-
-fn openings() -> Vec<(&'static str, Opening)> {
-    let cluster_id = ClusterId(0x1111_2222_3333_4444_5555_6666_7777_8888);
-    let hello = |role| {
-        let fixed = Hello::new(role, cluster_id, Incarnation(4));
-        Opening::Hello(Hello { versions: (1, 2), capabilities: 5, nonce: 6, auth: 7, sent_us: 8, ..fixed })
-    };
-    let welcome = |server| {
-        let (incarnation, capabilities, nonce) = (Incarnation(9), 10, 11);
-        Opening::Welcome(Welcome { version: 1, cluster_id, server, incarnation, capabilities, nonce })
-    };
-    let login = |login| Opening::Login {
-        hello: Hello {
-            capabilities: 0x75,
-            ..Hello::new(Role::Client(op().client), cluster_id, Incarnation(0))
-        },
-        login,
-    };
-    let refused = |cause| Opening::Refused(Refused { cause, text: "not here".to_owned() });
-    vec![
-        ("client", hello(Role::Client(op().client))),
-        ("peer", hello(Role::Peer(NodeId(1)))),
-        ("peer-bulk", hello(Role::PeerBulk(NodeId(2)))),
-        ("member", hello(Role::Member(NodeId(3)))),
-        ("manager", welcome(Server::Manager)),
-        ("node", welcome(Server::Node(NodeId(8)))),
-        ("version", refused(RefusalCause::Version)),
-        ("cluster", refused(RefusalCause::Cluster)),
-        ("auth", refused(RefusalCause::Auth)),
-        ("role", refused(RefusalCause::Role)),
-        ("full", refused(RefusalCause::Full)),
-        ("applicant", hello(Role::Applicant)),
-        ("manager", hello(Role::Manager)),
-        ("password", login(Login::Password { user: "ann".to_owned(), password: Secret::new("sesame") })),
-        ("token", login(Login::Token(Secret::new("ticket")))),
-    ]
 }
 
 fn staged(change: Change) -> ClientRequest {

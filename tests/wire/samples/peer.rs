@@ -149,6 +149,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::Busy { owners: vec![NodeId(3), NodeId(260)], ms: 10_000 }),
         ("", PeerRequest::AskAfter { node: NodeId(26) }),
         ("", PeerRequest::AskRedisAddr),
+        ("", PeerRequest::AskAccess("versions".into())),
         ("", PeerRequest::Down { nodes: vec![NodeId(7), NodeId(300)], hops: 15 }),
         ("", PeerRequest::AskClusterTime(Instant(5_000_001))),
         (
@@ -259,6 +260,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
                 bounds: Some((WallMs(1000), WallMs(1004))),
             }),
         ),
+        ("", PeerReply::Cluster(ClusterReply::Access("list".into()))),
         ("", PeerReply::Cluster(ClusterReply::RedisAddr(Some("host:7379".to_owned())))),
         (
             "",

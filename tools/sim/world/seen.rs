@@ -258,6 +258,7 @@ impl World {
             | PeerRequest::AskAfter { .. }
             | PeerRequest::Post(_)
             | PeerRequest::AskRedisAddr
+            | PeerRequest::AskAccess(_)
             | PeerRequest::Down { .. }
             | PeerRequest::AskClusterTime(_)
             | PeerRequest::Poll { .. }

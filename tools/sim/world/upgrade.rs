@@ -28,6 +28,9 @@ const LEVEL_10_KINDS: [u8; 10] = [0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xc8, 0xc9, 0xca
 /// The message kinds between servers that were added in level 12.
 const LEVEL_12_KINDS: [u8; 8] = [0x06, 0x07, 0xb9, 0xba, 0xbb, 0xc5, 0xc6, 0xcf];
 
+/// The message kinds between servers that were added in level 13.
+const LEVEL_13_KINDS: [u8; 3] = [0xa3, 0xad, 0xae];
+
 #[derive(Debug)]
 pub(super) struct Upgrade {
     phase: Phase,
@@ -49,6 +52,9 @@ enum Phase {
 
 /// Whether servers of `level`, which is 9 to 12, understand this kind of message between servers.
 fn is_known_at(level: Level, kind: u8) -> bool {
+    if LEVEL_13_KINDS.contains(&kind) {
+        return false;
+    }
     if level >= Level::TWELVE {
         return true;
     }

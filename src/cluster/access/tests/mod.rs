@@ -1,5 +1,6 @@
 //! Tests of the access list: its rules, its bytes, and how it spreads.
 
+mod lending;
 mod rules;
 mod spreading;
 

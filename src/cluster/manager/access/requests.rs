@@ -20,6 +20,7 @@ impl Access {
         table: &Table,
         out: &mut Vec<Effect>,
     ) -> Option<AccessReply> {
+        self.registry.expire_relayed(now.mono);
         let list = Arc::clone(self.registry.list());
         // The manager supplies the nodes' host names. A client that is given other addresses for the nodes could not
         // derive them itself.

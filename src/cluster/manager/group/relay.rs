@@ -13,7 +13,7 @@ use super::GroupMember;
 use super::io::Output;
 use super::messages::{GroupMessage, Heartbeat, Packed, Relayed, Sender, Stance};
 use super::record::Ballot;
-use crate::limits::{QUEUED_CHANGES_MAX, RELAY_DELAY_MS, RELAY_HEARD_MS, RELAY_HOLD_MS};
+use crate::limits::{QUEUED_CHANGES_MAX, RELAY_DELAY_MS, RELAY_HEARD_MS, RELAY_HOLD_MS, STANDBY_LIST_MS};
 use crate::{Manager, io};
 use gtstore_access::admin::{AccessReply, AccessRequest, Refusal};
 use gtstore_access::audit::Entry;
@@ -34,6 +34,8 @@ pub(super) struct Relay {
     last_id: u64,
     contacts: u32,
     clock: HybridClock,
+    /// Until when the access list counts as current, if no acting manager is heard any more.
+    list_trusted_until: Instant,
 }
 
 #[derive(Debug)]
@@ -206,6 +208,16 @@ impl GroupMember {
                 self.relay.waiting.insert(id, waiting);
             }
         }
+    }
+
+    /// The time from which the access list of a standby in a secure cluster may lack revocations; `None` for any other
+    /// manager. Each call notes whether an acting manager is heard, so make one in every turn.
+    pub fn list_lapse(&mut self, now: Instant) -> Option<Instant> {
+        if self.acts() || self.route(now).is_some() {
+            self.relay.list_trusted_until = now.after_ms(STANDBY_LIST_MS);
+        }
+        let is_secure = self.list.mode.is_closed() && !self.list.is_awaited();
+        (is_secure && !self.acts()).then_some(self.relay.list_trusted_until)
     }
 
     /// The connections to other managers that claim to be the serving leader.

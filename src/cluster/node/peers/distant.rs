@@ -202,6 +202,7 @@ fn is_about_the_cluster(message: &PeerRequest) -> bool {
             | PeerRequest::AskTime(_)
             | PeerRequest::AskClusterTime(_)
             | PeerRequest::AskRedisAddr
+            | PeerRequest::AskAccess(_)
             | PeerRequest::FetchChanges { .. }
             | PeerRequest::PushChanges(_)
             | PeerRequest::PushTable(_)

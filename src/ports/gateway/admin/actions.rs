@@ -1,4 +1,4 @@
-//! What the handlers for access need besides calls: random numbers, login tickets, password hashes, and a timeout.
+//! What the handlers for access need besides calls: random numbers, login tickets, password hashes, and timers.
 
 use crate::gateway::ask::ask_all;
 use crate::gateway::problem::problem;
@@ -29,6 +29,8 @@ pub(in crate::gateway) enum AccessAction {
     /// Make one call to the local manager, with a timeout. A standby never answers a call that coincides with a
     /// takeover.
     Timed(Box<Next>),
+    /// Continue at this time, which is no earlier than that of any request that waits already.
+    At(Instant, Box<Next>),
 }
 
 /// What the gateway asks the service to do for a handler of users or logins.
@@ -49,6 +51,14 @@ pub(in crate::gateway) struct AccessState {
     hashing: VecDeque<(Requester, WithHash)>,
     /// The calls that have a timeout, each with its deadline. Some may have completed already.
     timed: VecDeque<(Instant, u64)>,
+    paused: VecDeque<Paused>,
+}
+
+/// A request that waits for a time.
+struct Paused {
+    until: Instant,
+    requester: Requester,
+    next: Box<Next>,
 }
 
 impl fmt::Debug for AccessState {
@@ -59,7 +69,12 @@ impl fmt::Debug for AccessState {
 
 impl AccessState {
     pub(in crate::gateway) fn deadline(&self) -> Option<Instant> {
-        self.timed.front().map(|first| first.0)
+        self.timed
+            .front()
+            .map(|first| first.0)
+            .into_iter()
+            .chain(self.paused.front().map(|first| first.until))
+            .min()
     }
 }
 
@@ -101,7 +116,16 @@ impl Gateway {
             (AccessAction::EndSearch(id, found), _) => {
                 out.push(Output::AccessOrder(AccessOrder::EndSearch(id, found.map(|ticket| *ticket))));
             }
-            (AccessAction::OpenTicket(..) | AccessAction::Hash(..) | AccessAction::Timed(_), None) => {}
+            (
+                AccessAction::OpenTicket(..)
+                | AccessAction::Hash(..)
+                | AccessAction::Timed(_)
+                | AccessAction::At(..),
+                None,
+            ) => {}
+            (AccessAction::At(until, next), Some(requester)) => {
+                self.access.paused.push_back(Paused { until, requester, next });
+            }
             (AccessAction::OpenTicket(ticket, response), Some(requester)) => {
                 out.push(Output::AccessOrder(AccessOrder::OpenTicket(requester.conn, *ticket)));
                 self.respond(now, requester, response, out);
@@ -132,6 +156,9 @@ impl Gateway {
     }
 
     pub(in crate::gateway) fn expire_access_calls(&mut self, now: Now, out: &mut Vec<Output>) {
+        while let Some(paused) = self.access.paused.pop_front_if(|first| first.until <= now.mono) {
+            self.go_on(now, Some(paused.requester), Ok(*paused.next), out);
+        }
         while let Some((_, call)) = self.access.timed.pop_front_if(|first| first.0 <= now.mono) {
             let text = "the acting manager has not answered in time, so the outcome is unknown";
             self.done(now, call, Err(Error::new(ErrorKind::Unknown, text)), out);

@@ -30,7 +30,10 @@ pub(super) fn renew(_: &mut Given) -> Answered {
 
 pub(super) fn revoke(given: &mut Given) -> Answered {
     let id = given.name.parse().map_err(|_| wrong("a certificate's id has 32 hex digits"))?;
-    ask_certs(CertsRequest::Revoke(id), respond_with_records)
+    ask(&AccessRequest::Certs(CertsRequest::Revoke(id)), |_, now, reply| {
+        let AccessReply::Certs { reply, version } = reply else { return Err(mismatch()) };
+        super::once_spread(version, now.mono, respond_with_records(reply, now.wall))
+    })
 }
 
 pub(super) fn invite(Given { fields, host, .. }: &mut Given) -> Answered {

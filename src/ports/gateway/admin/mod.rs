@@ -26,17 +26,21 @@ pub use actions::AccessOrder;
 pub(super) use actions::{AccessAction, AccessState};
 pub(super) use session::{run_errand, session};
 
+use super::ask::ask_all;
 use super::keys::respond;
 use super::params::Params;
 use super::problem::{failed, mismatch, no_route, other_method, problem, wrong};
 use super::{Answered, Gateway, Next};
 use bytes::Bytes;
 use fields::Fields;
+use gtstore_access::Version;
 use gtstore_access::admin::{AccessReply, AccessRequest, Change, Refusal};
+use gtstore_admin::limits::{REVOCATION_POLL_MS, REVOCATION_WAIT_MS};
+use gtstore_admin::revocation::{self, Spread};
 use gtstore_admin::survey;
-use gtstore_protocol::client::{ErrorKind, Target};
+use gtstore_protocol::client::{ErrorKind, Outcome, Target};
 use gtstore_protocol::http::{Header, Method, Request, Response, decoded};
-use gtstore_protocol::types::Now;
+use gtstore_protocol::types::{Instant, Now};
 use serde_json::json;
 
 type Handler = fn(&mut Given) -> Answered;
@@ -149,10 +153,44 @@ fn refused(why: &Refusal) -> Response {
     problem(status, code, why.text())
 }
 
-/// Makes a change, and responds once it is durable at the manager.
+/// Makes a change, and responds once it is durable at the manager. A revocation also waits for the nodes.
 fn change(change: Change) -> Answered {
-    ask(&AccessRequest::Change(change), |_, _, reply| {
+    let revokes = change.revokes();
+    ask(&AccessRequest::Change(change), move |_, now, reply| {
         let AccessReply::Changed(version) = reply else { return Err(mismatch()) };
-        respond(json!({ "version": version.number }))
+        let done = respond(json!({ "version": version.number }));
+        if revokes { once_spread(version, now.mono, done) } else { done }
     })
+}
+
+/// Continues with `done` once every node that is up has `version` of the access list, which was stored at `since`.
+fn once_spread(version: Version, since: Instant, done: Answered) -> Answered {
+    let calls =
+        vec![survey::access(&AccessRequest::Standing).call(Target::Any), survey::status().call(Target::Any)];
+    let next = ask_all(calls, 0, move |_, now, outcomes| {
+        let waited_ms = now.mono.micros_since(since) / 1000;
+        match spread_in(outcomes, version, waited_ms) {
+            Ok(Spread::Complete) => done,
+            Ok(Spread::Lacking(nodes)) => Err(problem(504, "unknown_outcome", &revocation::lacking(&nodes))),
+            Err(why) if waited_ms >= REVOCATION_WAIT_MS => {
+                Err(problem(504, "unknown_outcome", &revocation::unknown(&why)))
+            }
+            // A standby declines a request that was checked just before it got the new list.
+            Ok(Spread::Pending) | Err(_) => {
+                let again = Box::new(once_spread(version, since, done)?);
+                Ok(Next::Access(AccessAction::At(now.mono.after_ms(REVOCATION_POLL_MS), again)))
+            }
+        }
+    })?;
+    Ok(Next::Access(AccessAction::Timed(Box::new(next))))
+}
+
+/// Judges the manager's replies to the two calls of [`once_spread`].
+fn spread_in(outcomes: Vec<Outcome>, version: Version, waited_ms: u64) -> Result<Spread, String> {
+    let no_reply = || "the manager has declined the question".to_owned();
+    let [standing, status] = <[_; 2]>::try_from(outcomes).map_err(|_| no_reply())?;
+    let AccessReply::Standing(standing) = survey::access(&AccessRequest::Standing).read(standing)? else {
+        return Err(no_reply());
+    };
+    Ok(revocation::spread(&standing, &survey::status().read(status)?, version, waited_ms))
 }

@@ -146,3 +146,18 @@ fn pages_share_a_poll_until_it_is_old_or_a_page_changes_something() {
     bench.now.mono = bench.now.mono.after_ms(2000);
     assert!(asks_nodes(&mut bench, page));
 }
+
+#[test]
+fn a_standby_whose_access_list_may_be_outdated_only_reports() {
+    let mut bench = Bench::new(ONE);
+    bench.gateway.list_lapses_at = Some(bench.now.mono);
+    for (request, status) in [
+        ("GET /v1/about", 200),
+        ("GET /v1/cluster/status", 200),
+        ("GET /v1/kv/k", 503),
+        ("GET /v1/activity/slow", 503),
+        ("POST /v1/cluster/repair", 503),
+    ] {
+        assert_eq!(bench.ask(&format!("{request} HTTP/1.1"), "").status, status, "{request}");
+    }
+}

@@ -79,6 +79,7 @@ messages! {
         0xfa => Busy { owners: List<MEMBERS_MAX>, ms },
         0xfb => ScanPrefix { epoch, scan, with_dead, prefix: OneKey },
         0xcd => ScanMatching { epoch, scan, with_dead, filter },
+        0xad => AskAccess(versions: Shared<MANAGER_BODY_BYTES_MAX>),
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
@@ -130,6 +131,7 @@ messages! {
         0xd9 => Names { ticket, names },
         0xdd => Woken(waiters: List<WAIT_NOTES_MAX>),
         0xdf => Posted(receipt),
+        0xae => Access(list: Shared<MANAGER_BODY_BYTES_MAX>),
     }
 }
 

@@ -344,6 +344,8 @@ pub enum PeerRequest {
     Wait(Vec<WaitNote>),
     /// Asks for the address of the receiver's Redis port. Only nodes that have a Redis port themselves send it.
     AskRedisAddr,
+    /// Asks for a newer access list than the sender's, whose versions are encoded here. It needs level 13.
+    AskAccess(Bytes),
     /// Asks for the names of changed keys, for a watch.
     Poll {
         /// An id that the reply echoes.
@@ -546,6 +548,8 @@ pub enum ClusterReply {
         /// The latest known heartbeat of each node.
         rumors: Vec<(NodeId, Heartbeat)>,
     },
+    /// The reply to `AskAccess`: the encoded access list. There is none if the sender has no newer list.
+    Access(Bytes),
     /// The reply to `AskTime`.
     Time {
         /// The requester's monotonic clock, echoed from the request.
