@@ -8,11 +8,11 @@ use super::{Changed, ask, change, random_bits, unexpected};
 use crate::exit::{CommandResult, Failure};
 use crate::output::Output;
 use gtstore_access::admin::{AccessReply, AccessRequest, Change, UserEdit};
-use gtstore_access::{Keys, Need, PasswordHash, Pattern, Rights, Role, User};
+use gtstore_access::{DEFAULT_USER, Keys, Need, PasswordHash, Pattern, Rights, Role, User};
 use gtstore_client::{Store, Target};
 use gtstore_server::console::say;
 
-pub(crate) const USER: &str = "default";
+pub(crate) const USER: &str = DEFAULT_USER;
 
 /// The options of `security password`.
 #[derive(Clone, Copy, Debug)]
@@ -69,9 +69,12 @@ pub(crate) fn change_for(password: PasswordHash, exists: bool) -> Result<Change,
         let edit = UserEdit { password: Some(password), ..UserEdit::default() };
         return Ok(Change::SetUser { name: USER.to_owned(), edit });
     }
-    let all: Vec<Pattern> = vec!["*".parse().map_err(Failure::error)?];
-    let rights = Rights { read: all.clone(), write: all, roles: vec![Role::Scripts] };
-    Ok(Change::AddUser(User { password, ..User::new(random_bits()?, USER, rights) }))
+    Ok(Change::AddUser(User { password, ..User::new(random_bits()?, USER, first_rights()) }))
+}
+
+/// The rights with which the user is added.
+pub(crate) fn first_rights() -> Rights {
+    Rights { read: vec![Pattern::EVERYTHING], write: vec![Pattern::EVERYTHING], roles: vec![Role::Scripts] }
 }
 
 fn note_missing_rights(rights: &Rights) {

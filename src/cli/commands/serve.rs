@@ -52,7 +52,8 @@ Options
   --cluster-key FILE   the cluster's secret: 32 or more random bytes or characters. The CA follows
                        from it, and its holder may do everything
   --redis-password-file FILE
-                       its first line becomes the password of Redis clients, at each start
+                       its first line becomes the password of Redis clients, at the first start
+                       and after each change of the file, unless the cluster has had it before
   --monitor-token-file FILE
                        a token with which the user monitor reads metrics: gts_ and 64 hex digits
   --allow-plain on|off

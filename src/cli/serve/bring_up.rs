@@ -132,7 +132,7 @@ impl BringUp {
         let store = &mut open(&seeds, &machine.key.admin().map_err(Wait::ForItself)?)?;
         let regrouped = self.regroup(store, &group, &troubles);
         if let Some(logins) = &mut self.logins {
-            logins.apply(store)?;
+            logins.apply(store, &machine.logins_file())?;
             self.logins = None;
         }
         if !self.is_announced {

@@ -3,6 +3,7 @@
 //! ```text
 //! DIR/manager/  DIR/node/           the servers' data directories
 //! DIR/tls/manager/  DIR/tls/node/   their certificates
+//! DIR/logins                        hashes of the secrets that the machine was last started with
 //! DIR/tls/ca.pem                    for clients; it also shows which key the directory was made with
 //! ```
 //! An ordinary restart writes nothing here, so it works on a full disk.
@@ -116,6 +117,10 @@ impl Machine {
 
     pub(super) fn ca_file(&self) -> PathBuf {
         self.dir.join("tls").join(CA_FILE)
+    }
+
+    pub(super) fn logins_file(&self) -> PathBuf {
+        self.dir.join("logins")
     }
 
     fn data_dir(&self, server: Server) -> PathBuf {

@@ -1,7 +1,7 @@
 //! `gtstore serve`: a manager and a node as one machine of a secure cluster. `docs/design/serve.md` has the reasons.
 //!
 //! The main thread supervises the two servers. A second thread brings the machine into its cluster and prints what
-//! applications need. Neither keeps any state: all that a restart needs is in the servers' directories.
+//! applications need. All that a restart needs is in the servers' directories and in the file `logins`.
 //!
 //! | module | owns |
 //! |---|---|
@@ -12,10 +12,12 @@
 //! | `bring_up` | the steps from a started machine to a ready one |
 //! | `wait` | what it waits for meanwhile, and when that is told |
 //! | `logins` | the password, the token and the mode that the settings ask for |
+//! | `last_start` | which of those are new since the machine's last start |
 //! | `banner` | the text that is printed when the machine is ready |
 
 mod banner;
 mod bring_up;
+mod last_start;
 mod logins;
 mod machine;
 mod place;

@@ -1,7 +1,8 @@
 //! The requests of the command line about users, tokens, the mode and the managers, and their replies.
-//! Only a backup gets hashes.
+//! Only a backup and an administrator get hashes.
 
 use super::certs::{Concern, Expiry};
+use super::former::Former;
 use super::hashes::{Digest, PasswordHash};
 use super::lately::Unready;
 use super::list::{Mode, Version};
@@ -44,6 +45,8 @@ pub enum AccessRequest {
     Tokens,
     /// Get the users and tokens with their hashes, for a backup.
     Logins,
+    /// Get the hashes of the secrets that files must not bring back. It needs level 13.
+    Former,
     /// Change the password with which this connection has logged in.
     OwnPassword(PasswordHash),
     /// Change the access list.
@@ -115,6 +118,7 @@ pub enum AccessReply {
     Users(Vec<UserInfo>),
     Tokens(Vec<TokenInfo>),
     Logins(Logins),
+    Former(Former),
     /// The change is durable at the manager, in this version of the list, and on its way to the nodes.
     Changed(Version),
     /// The request was not carried out.
@@ -222,7 +226,8 @@ pub enum Link {
     Away,
     /// The node has shown no certificate, so it is not sent the access list.
     Plain,
-    /// The node has shown a member's certificate. The version is that of the access list on its disk.
+    /// The node has shown a member's certificate, to the manager or to a node that has just passed its version on. The
+    /// version is that of the access list on its disk.
     Certified(Option<Version>),
 }
 
@@ -260,6 +265,7 @@ enums! {
         1 => WhoAmI, 2 => SecurityStatus, 3 => Standing, 4 => Users, 5 => Tokens, 6 => OwnPassword(hash),
         7 => Change(change), 8 => Certs(request), 9 => Clients, 10 => Report, 11 => Logins, 12 => Managers,
         13 => SetManagers(addrs: List<MANAGERS_MAX, Max<ADDR_BYTES_MAX>>), 14 => Audit(search),
+        15 => Former,
     }
     Change, "access change" {
         1 => AddUser(user),
@@ -286,6 +292,7 @@ enums! {
         12 => Logins(logins),
         13 => Managers(view),
         14 => Audit(found),
+        15 => Former(former),
     }
     Refusal, "access refusal" {
         1 => Invalid(text: Text), 2 => Missing(text: Text), 3 => Conflict(text: Text), 4 => NotYet(text: Text),

@@ -7,6 +7,7 @@
 
 use super::list::{AccessList, Mode};
 use bytes::Bytes;
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::ClusterId;
 use gtstore_protocol::wire::field::{decode, encode};
 
@@ -17,6 +18,8 @@ const MAGIC: &[u8] = b"GTSACC01";
 pub struct Start {
     /// The cluster of the manager's table.
     pub cluster_id: ClusterId,
+    /// The level of the manager's table.
+    pub level: Level,
     /// Whether any node has ever joined.
     pub has_members: bool,
     /// Whether the manager runs with `--tls`.
@@ -73,15 +76,22 @@ impl AccessList {
     /// # Errors
     /// The cluster is in the secure mode and the manager has no `--tls`, or the list is another cluster's.
     pub fn for_manager(stored: Option<Self>, start: Start) -> Result<Self, String> {
-        let Start { cluster_id, has_members, has_tls, author } = start;
+        let Start { cluster_id, level, has_members, has_tls, author } = start;
+        let first = |mode| {
+            let mut list = Self::first(cluster_id, mode, author);
+            if level >= Level::THIRTEEN {
+                list.former_mut().is_whole = true;
+            }
+            list
+        };
         let was_open =
             stored.as_ref().is_some_and(|list| list.mode == Mode::Open && list.cluster_id == cluster_id);
         let list = Self::for_node(stored, has_tls)?;
         match list.mode {
             Mode::Open => Ok(Self { cluster_id, ..list }),
             _ if list.cluster_id == cluster_id => Ok(list),
-            _ if !has_members && list.is_awaited() => Ok(Self::first(cluster_id, Mode::CLOSED, author)),
-            _ if was_open => Ok(Self::first(cluster_id, Mode::Mixed, author)),
+            _ if !has_members && list.is_awaited() => Ok(first(Mode::CLOSED)),
+            _ if was_open => Ok(first(Mode::Mixed)),
             _ if list.is_awaited() => Ok(list),
             _ => Err(format!(
                 "the file `access` is of cluster {}, but the file `table` of cluster {cluster_id}: copy both from \

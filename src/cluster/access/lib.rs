@@ -3,6 +3,7 @@
 //! | module | owns |
 //! |---|---|
 //! | `list`, `user`, `rights`, `hashes` | the access list and its parts |
+//! | `former` | the secrets that an outdated file must not bring back |
 //! | [`admin`], `change` | requests about the list, and the rules for changing it |
 //! | [`registry`], [`copy`], [`sync`] | the manager's list, a node's copy, and the messages between them |
 //! | `io` | the inputs and outputs of both |
@@ -23,6 +24,7 @@ mod change;
 pub mod copy;
 mod exposure;
 pub mod file;
+mod former;
 mod gate;
 mod hashes;
 mod io;
@@ -43,10 +45,11 @@ mod user;
 pub use asked::Asked;
 pub use caller::{Caller, Line, Principal, Refusal, Requester};
 pub use exposure::Exposure;
+pub use former::{Former, Hashed};
 pub use gate::{Evidence, Gate, Shown, login_of};
 pub use hashes::{Digest, HashMemory, PasswordHash};
 pub use io::{ManagerInput, NodeInput, Output};
 pub use list::{AccessList, Mode, Version};
 pub use need::{Keys, Need};
 pub use rights::{CHANNELS, Limits, Pattern, Rights, Role};
-pub use user::{ADMIN, Token, User};
+pub use user::{ADMIN, DEFAULT_USER, MONITOR, Token, User};

@@ -20,6 +20,9 @@ pub(crate) const ACCESS_STORE_RETRY_MS: u64 = 1000;
 /// How long a manager's reply shows that a node is in touch, in milliseconds. A node asks twice a second. The manager
 /// keeps a version that a peer has passed on for as long.
 pub(crate) const ACCESS_IN_TOUCH_MS: u64 = 1500;
+/// Most replaced passwords and revoked tokens that the list remembers. A machine with a changed password file computes
+/// one slow hash for each.
+pub(crate) const FORMER_SECRETS_MAX: usize = 64;
 /// Most clients without a login or without TLS that a server remembers and lists: more than anybody reads.
 pub(crate) const CLIENTS_LISTED_MAX: usize = 64;
 

@@ -3,6 +3,7 @@
 //! The manager changes it, and every server holds a copy. A list is never changed in place once it is shared.
 
 use super::certs::Ledger;
+use super::former::Former;
 use super::hashes::Digest;
 use super::names::NodeName;
 use super::rights::Rights;
@@ -10,7 +11,7 @@ use super::user::{ADMIN, Token, User};
 use crate::limits::{TOKENS_MAX, USERS_MAX};
 use gtstore_protocol::limits::{KEYSPACE_NAME_BYTES_MAX, KEYSPACES_MAX, MEMBERS_MAX};
 use gtstore_protocol::types::{ClusterId, NodeId, WallMs};
-use gtstore_protocol::wire::field::{List, Max, Trailing};
+use gtstore_protocol::wire::field::{List, Max, Plain, Trailing};
 use gtstore_protocol::wire::layout::{enums, structs};
 use std::fmt;
 use std::sync::Arc;
@@ -64,6 +65,8 @@ pub struct AccessList {
     pub audited: Vec<String>,
     /// The certificate that each node has shown last; `None` until one has.
     pub names: Option<Vec<NodeName>>,
+    /// The secrets that files must not bring back; `None` below level 13, and until there is something to record.
+    pub former: Option<Former>,
 }
 
 structs! {
@@ -71,11 +74,20 @@ structs! {
     AccessList {
         cluster_id, version, mode, users: List<USERS_MAX>, tokens: List<TOKENS_MAX>, certs,
         audited: List<KEYSPACES_MAX, Max<KEYSPACE_NAME_BYTES_MAX>>, names: Trailing<List<MEMBERS_MAX>>,
+        former: Trailing<Plain>,
     }
 }
 
 enums! {
     Mode, "mode" { 1 => Open, 2 => Mixed, 3 => Closed { allows_plain } }
+}
+
+impl Version {
+    /// Whether a secure cluster has had its present mode from its first day as one.
+    #[must_use]
+    pub fn has_first_mode(self) -> bool {
+        self.era <= 1
+    }
 }
 
 impl Mode {
@@ -131,6 +143,7 @@ impl AccessList {
             certs: Ledger::default(),
             audited: Vec::new(),
             names: None,
+            former: None,
         }
     }
 

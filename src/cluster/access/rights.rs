@@ -79,6 +79,9 @@ enums! {
 }
 
 impl Pattern {
+    /// The pattern `*`.
+    pub const EVERYTHING: Self = Self { keyspace: None, key: Bytes::new(), is_prefix: true };
+
     /// Whether this pattern covers a key. An empty `keyspace` is `default`.
     #[must_use]
     pub fn covers(&self, keyspace: &str, key: &[u8]) -> bool {

@@ -11,6 +11,10 @@ use gtstore_protocol::wire::layout::structs;
 
 /// The name of a cluster's first user.
 pub const ADMIN: &str = "admin";
+/// The user whom a Redis client logs in as if it gives only a password.
+pub const DEFAULT_USER: &str = "default";
+/// The user of the token that `gtstore serve` reads from a file.
+pub const MONITOR: &str = "monitor";
 /// The start of every token, by which people and scanners of leaked secrets recognise one.
 const TOKEN_PREFIX: &str = "gts_";
 

@@ -318,6 +318,7 @@ fn need_of(request: &AccessRequest, caller: &Caller) -> Need<'static> {
         | AccessRequest::Users
         | AccessRequest::Tokens
         | AccessRequest::Logins
+        | AccessRequest::Former
         | AccessRequest::Change(_)
         | AccessRequest::Certs(_) => Need::Role(Role::Admin),
     }

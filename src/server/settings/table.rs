@@ -55,12 +55,12 @@ table! {
          characters. `gtstore certs key FILE` makes one")
         .alias("GTSTORE_CLUSTER_KEY_FILE");
     REDIS_PASSWORD_FILE = serve("redis-password-file", Path("FILE"),
-        "a file whose first line is the password for Redis clients. It is set at each start, if it has changed");
+        "a file whose first line is the password for Redis clients. A start sets it, if it is new");
     MONITOR_TOKEN_FILE = serve("monitor-token-file", Path("FILE"),
         "a file with a token for the user `monitor`, who may read metrics but no keys: `gts_` and 64 random hex \
-         digits. It is set at each start, if it has changed");
+         digits. A start sets it, if it is new");
     ALLOW_PLAIN = serve("allow-plain", Choice(&["on", "off"]),
-        "whether clients may log in without TLS. If it is given, it is set for the whole cluster at each start")
+        "whether clients may log in without TLS. A start sets it for the whole cluster, if it has changed")
         .told("off in a new cluster");
 
     HOST = both("host", Text("NAME", machine),

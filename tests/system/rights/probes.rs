@@ -152,6 +152,7 @@ fn others() -> Vec<ClientRequest> {
         AccessRequest::Users,
         AccessRequest::Tokens,
         AccessRequest::Logins,
+        AccessRequest::Former,
         AccessRequest::OwnPassword(super::hash("x").unwrap()),
         AccessRequest::Change(Change::DropUser("nobody".to_owned())),
         AccessRequest::Certs(CertsRequest::List),
@@ -186,7 +187,7 @@ fn others() -> Vec<ClientRequest> {
 }
 
 /// The number of names below.
-const NAMES: usize = 38;
+const NAMES: usize = 39;
 
 fn name(request: &ClientRequest) -> &'static str {
     use gtstore_protocol::wire::client::Request;
@@ -207,6 +208,7 @@ fn name(request: &ClientRequest) -> &'static str {
             AccessRequest::Users => "list users",
             AccessRequest::Tokens => "list tokens",
             AccessRequest::Logins => "save users and tokens in a backup",
+            AccessRequest::Former => "read the hashes of replaced secrets",
             AccessRequest::OwnPassword(_) => "change one's own password",
             AccessRequest::Change(_) => "change the access list",
             AccessRequest::Certs(_) => "list or change certificates",

@@ -72,7 +72,7 @@ fn a_second_signal_kills_both_servers() {
 }
 
 #[test]
-fn secrets_follow_their_files_and_an_unchanged_one_closes_no_connection() {
+fn secrets_follow_changed_files_and_an_unchanged_or_outdated_one_changes_nothing() {
     let mut machines = Machines::three();
     let (file, mut client) = (machines.path("token"), machines.redis(2));
     let tokens = ["0123456789abcdef", "fedcba9876543210"].map(|digits| format!("gts_{}", digits.repeat(4)));
@@ -96,6 +96,16 @@ fn secrets_follow_their_files_and_an_unchanged_one_closes_no_connection() {
     assert!(!log_in(&machines, PASSWORD));
     let logged = machines.get(1).logged.with("").concat() + &machines.get(1).said.with("").concat();
     assert!(!logged.contains("another-password"));
+
+    // Machine 2 has not been restarted since its files changed, and both secrets have been revoked by now.
+    let listed = machines.ask("token list -o plain");
+    machines.ask(&format!("token revoke {}", listed.split_whitespace().next().unwrap()));
+    machines.ask("user drop default");
+    machines.stop(2);
+    machines.start(2, &["--monitor-token-file", &file]);
+    machines.await_ready(2);
+    machines.await_log(2, "--redis-password-file is outdated");
+    assert!(!log_in(&machines, "another-password") && !log_in(&machines, &tokens[1]));
 }
 
 #[test]

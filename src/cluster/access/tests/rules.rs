@@ -2,9 +2,13 @@
 
 use crate::admin::{AccessReply, AccessRequest, Change, Link, Refusal, UserEdit, UserInfo};
 use crate::file::Start;
-use crate::{ADMIN, AccessList, Digest, Mode, PasswordHash, Pattern, Rights, Token, User};
+use crate::limits::FORMER_SECRETS_MAX;
+use crate::{
+    ADMIN, AccessList, DEFAULT_USER, Digest, Hashed, Mode, PasswordHash, Pattern, Rights, Token, User,
+};
 use gtstore_protocol::limits::access::{ACCESS_REQUEST_BYTES_MAX, PATTERNS_MAX};
 use gtstore_protocol::limits::{CARRIED_BYTES_MAX, KEY_BYTES_MAX};
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::secret::Secret;
 use gtstore_protocol::text::hex;
 use gtstore_protocol::types::{ClusterId, NodeId, WallMs};
@@ -224,10 +228,33 @@ fn a_server_starts_closed_unless_its_directory_says_otherwise() {
         let manager = |has_members| {
             word(AccessList::for_manager(
                 stored.clone(),
-                Start { cluster_id: CLUSTER, has_members, has_tls, author: 2 },
+                Start { cluster_id: CLUSTER, level: Level::NEWEST, has_members, has_tls, author: 2 },
             ))
         };
         let found = [word(AccessList::for_node(stored.clone(), has_tls)), manager(true), manager(false)];
         assert_eq!(found, expected, "{stored:?}, --tls {has_tls}");
     }
+}
+
+#[test]
+fn the_list_remembers_the_latest_passwords_of_default_and_knows_when_it_has_forgotten_one() {
+    let founded = |level| {
+        let start = Start { cluster_id: CLUSTER, level, has_members: false, has_tls: true, author: 1 };
+        AccessList::for_manager(None, start).unwrap()
+    };
+    assert_eq!(founded(Level::TWELVE).former, None);
+    let (mut list, mut had) = (founded(Level::THIRTEEN), Vec::new());
+    for id in 0..=FORMER_SECRETS_MAX as u128 {
+        assert!(list.former.as_ref().is_some_and(|former| former.is_whole && former.secrets == had));
+        let password = PasswordHash::new(&Secret::new("correct horse"), id, CHEAP);
+        let user = User { password, ..User::new(id, DEFAULT_USER, Rights::default()) };
+        for change in [Change::AddUser(user), Change::DropUser(DEFAULT_USER.into())] {
+            let before = list.file_secrets();
+            apply(&mut list, &change).unwrap();
+            list.note_former(before);
+        }
+        had.extend(password.map(Hashed::Password));
+    }
+    assert!(list.former.as_ref().is_some_and(|former| !former.is_whole && former.secrets == had[1..]));
+    assert_eq!(AccessList::from_file(&list.to_file()), Ok(list));
 }

@@ -20,6 +20,7 @@ use crate::{ADMIN, AccessList, Exposure, Mode, NodeInput, Rights, User, Version}
 use gtstore_engine::testing::Rng;
 use gtstore_protocol::limits::access::ACCESS_ROLL_CALL_MS;
 use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{ClusterId, ConnId, Instant, NodeId, WallMs};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -114,7 +115,7 @@ fn start_manager(
     (author, members): (u64, usize),
     planted: Planted,
 ) -> Registry<Option<String>> {
-    let start = Start { cluster_id: CLUSTER, has_members: true, has_tls: true, author };
+    let start = Start { cluster_id: CLUSTER, level: Level::NEWEST, has_members: true, has_tls: true, author };
     let list = AccessList::for_manager(disk.file.clone(), start).unwrap();
     Registry::new(now, list, start, (0..members).map(node_id).collect(), planted)
 }

@@ -21,6 +21,7 @@ use gtstore_protocol::ring::{MemberState, Table};
 use gtstore_protocol::types::{ConnId, Epoch, Instant, NodeId, Now, RequestId};
 use gtstore_protocol::wire::certs::{Applying, CertsReply};
 use gtstore_protocol::wire::manager::ManagerToNode;
+use gtstore_protocol::wire::table_level;
 use issuer::Applicant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -84,7 +85,13 @@ impl Setup {
 
     fn start(&self, table: &Table) -> Start {
         let Self { has_tls, author, .. } = *self;
-        Start { cluster_id: table.cluster_id, has_members: !table.members.is_empty(), has_tls, author }
+        Start {
+            cluster_id: table.cluster_id,
+            level: table.level,
+            has_members: !table.members.is_empty(),
+            has_tls,
+            author,
+        }
     }
 }
 
@@ -174,9 +181,9 @@ impl Manager {
             ManagerInput::Stored(outcome) => feed(registry::Input::Stored(outcome)),
             ManagerInput::Asked(asked) => {
                 let to = ReplyTo { conn: asked.conn, request: asked.id };
-                out.extend(
-                    access.answer(now, &asked, &self.table, &mut effects).map(|reply| to.client(&reply)),
-                );
+                let reply =
+                    access.answer(now, &asked, &self.table, table_level(&self.durable.1), &mut effects);
+                out.extend(reply.map(|reply| to.client(&reply)));
             }
             ManagerInput::Applied { conn, request, proof, application } => {
                 let applicant = Applicant { to: ReplyTo { conn, request }, proof, application, at: now.wall };

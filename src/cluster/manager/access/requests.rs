@@ -12,12 +12,14 @@ use gtstore_protocol::wire::certs::CertsRequest;
 use std::sync::Arc;
 
 impl Access {
-    /// The reply to a request; `None` if it is sent later, once a change is durable.
+    /// The reply to a request; `None` if it is sent later, once a change is durable. `level` is that of the durable
+    /// table, which decides what the list may hold.
     pub(super) fn answer(
         &mut self,
         now: Now,
         asked: &Asked,
         table: &Table,
+        level: Level,
         out: &mut Vec<Effect>,
     ) -> Option<AccessReply> {
         self.registry.expire_relayed(now.mono);
@@ -61,12 +63,17 @@ impl Access {
                 let users = list.users.iter().map(|user| user.as_ref().clone()).collect();
                 return Some(AccessReply::Logins(Logins { users, tokens: list.tokens.clone() }));
             }
+            (AccessRequest::Former, Some(_)) => {
+                return Some(AccessReply::Former(list.former.clone().unwrap_or_default()));
+            }
             (AccessRequest::OwnPassword(hash), Some(caller)) => self
                 .registry
                 .check_heard()
                 .and_then(|()| own_password(caller, *hash))
-                .and_then(|change| self.change_for(now, to, caller, &change, out)),
-            (AccessRequest::Change(change), Some(caller)) => self.change_for(now, to, caller, change, out),
+                .and_then(|change| self.change_for(now, to, caller, &change, level, out)),
+            (AccessRequest::Change(change), Some(caller)) => {
+                self.change_for(now, to, caller, change, level, out)
+            }
             (AccessRequest::Certs(request @ CertsRequest::InviteStanding { .. }), Some(caller)) => table
                 .level
                 .permit(Level::ELEVEN, "a standing invitation")
@@ -86,6 +93,7 @@ impl Access {
         to: ReplyTo,
         caller: &Requester,
         change: &Change,
+        level: Level,
         out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let by = caller
@@ -96,7 +104,11 @@ impl Access {
         let entry = caller.principal.attribute(caller.line, Entry::changed(command).detail(detail));
         let nodes = self.registry.standing().nodes;
         let edit = |list: &mut AccessList| {
+            let before = list.file_secrets();
             change.apply(list, by, &nodes, now.wall)?;
+            if level >= Level::THIRTEEN {
+                list.note_former(before);
+            }
             Ok(Waiter { entry: Some(entry), answer: Answer::Changed(to) })
         };
         self.registry.change(now.mono, edit, out)
