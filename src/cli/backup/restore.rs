@@ -82,12 +82,12 @@ pub(crate) fn restore(store: &mut Store, out: &mut Output<'_>, asked: &Restore) 
     let mut stagings = plan(store, asked, &head, &tail)?;
     let now = time_after(store, &head, &stagings)?;
     let adds_users = asked.users != Users::Without && !tail.lacks_users();
-    let changes = adds_users.then(|| logins::plan(store, head.logins.clone(), now)).transpose()?;
+    let saved = adds_users.then(|| logins::read(store, head.logins.clone())).transpose()?;
     let total = stagings.iter().map(|staging| tail.of(staging.saved).keys).sum();
     let meter = Meter::new("restoring", total, asked.is_quiet);
     let restored = fill(store, runs.chain(run)?, &mut stagings, (&asked.prefix, now), meter)
         .map_err(|failure| give_up(store, &stagings, failure, adds_users))?;
-    let users = changes.map(|changes| logins::apply(store, changes)).transpose().map_err(|failure| {
+    let users = saved.map(|saved| logins::apply(store, &saved)).transpose().map_err(|failure| {
         failure.followed_by("All keys are restored. Add the remaining users with --users-only.")
     })?;
     note_left_out(&head, asked);

@@ -235,7 +235,8 @@ Options:
   -q, --quiet       no progress
 
 In a secure cluster it needs the role 'keyspaces', and the rights to read and write everything.
-Adding users needs an administrator.
+Adding users needs an administrator. An existing user stays as it is, but in a new cluster the
+backup's 'default' and 'monitor' replace those of 'serve', and 'admin' gets its logins back.
 
   gtstore backup restore /var/backups/gtstore --users
   gtstore backup restore backups --run 41 -k carts --prefix ann: --as carts-old
