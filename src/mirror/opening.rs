@@ -8,10 +8,11 @@ use crate::link::Link;
 use crate::record::{Found, RECORDS, Record, lock_of, record_of};
 use crate::run::Settings;
 use crate::{Error, may_pass};
-use gtstore_protocol::client::{Call, ErrorKind};
+use gtstore_protocol::client::{Call, ErrorKind, Target};
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{Conflict, Durability, Level, Table};
-use gtstore_protocol::types::{ClusterId, KeyspaceId};
+use gtstore_protocol::ring::{Conflict, Durability, Edit, Level, Table};
+use gtstore_protocol::types::{ClusterId, Epoch, KeyspaceId};
+use gtstore_protocol::wire::client::Objection;
 
 const LOST_MAJORITY: &str = "has lost a majority of its replicas, and may lack keys or have older values";
 
@@ -187,7 +188,32 @@ impl<'a> Ends<'a> {
         // Check again after saving: if two mirrors complete a cycle at the same moment, at least one sees the other's
         // record.
         self.upstream(false)?;
+        let table = self.insist(Side::Target, |clusters| clusters.table(Side::Target))?;
+        self.mark_copy(&table)?;
         Ok(is_empty)
+    }
+
+    /// Has the target refuse the writes of clients to the copy, unless its `table` shows that it does, or cannot yet.
+    fn mark_copy(&mut self, table: &Table) -> Result<(), Error> {
+        let (id, name) = (self.target.keyspace.id, self.settings.copy.clone());
+        if table.level < Level::THIRTEEN || table.is_copy(id) {
+            return Ok(());
+        }
+        // Saving fails after a bar. So any promotion comes after `table`, and the manager then refuses this request.
+        self.save()?;
+        let is_planted = self.settings.planted.is(Mutant::MarkAfterPromotion);
+        let seen = if is_planted { Epoch(u64::MAX) } else { table.epoch };
+        let request = Edit::MarkCopy { name, seen }.request(id);
+        match call(self.clusters, Side::Target, Call::Ask { to: Target::Manager, request }) {
+            Ok(_) => Ok(()),
+            Err(error) if Objection::of(&error) == Some(Objection::LacksRight) => {
+                Err(fatal(Side::Target, error))
+            }
+            Err(error) => Err(Error::Changed(format!(
+                "the target's manager has not made the copy read-only: {}",
+                error.text
+            ))),
+        }
     }
 
     /// Reads the source's table again, to learn the keyspace's new id after a flush. Fails if the source was deleted
@@ -226,6 +252,9 @@ impl<'a> Ends<'a> {
     pub(crate) fn review(&mut self) -> Result<(), Error> {
         if !self.target.keyspace.is_current {
             self.confirm_turn()?;
+        }
+        if let Ok(table) = self.clusters.table(Side::Target) {
+            self.mark_copy(&table)?;
         }
         let Ok(table) = self.clusters.table(Side::Source) else { return Ok(()) };
         self.follow_source(&table)?;

@@ -2,19 +2,20 @@
 //!
 //! ```text
 //! wait until the mirror has caught up, or is dead, or has lost its source --> bar it --> wait until its lock is gone
+//!   --> have the manager let clients write
 //! ```
 //! To *bar* a mirror is to replace its progress record with a value that stops it. Every write of a mirror has a
-//! deadline that passes before its lock can expire. So none is applied after the last step, and a mirror that takes the
-//! lock later finds the bar.
+//! deadline that passes before its lock can expire. So none is applied once the lock is gone, and a mirror that takes
+//! the lock later finds the bar.
 
 use crate::clusters::{Clusters, Notice, Side, call, rest};
 use crate::limits::{BETWEEN_TURNS_MS, PROMOTE_PATIENCE_MS, SILENCE_MS};
 use crate::opening::Keyspace;
 use crate::record::{Found, RECORDS, Record, change, lock_of, record_of};
 use crate::{Error, may_pass};
-use gtstore_protocol::client::{self, Answer, Call, Item, KeyspaceInfo};
+use gtstore_protocol::client::{self, Answer, Call, Item, KeyspaceInfo, Target};
 use gtstore_protocol::mutant::{Mutant, Planted};
-use gtstore_protocol::ring::Level;
+use gtstore_protocol::ring::{Edit, Level};
 use gtstore_protocol::text::utc;
 use gtstore_protocol::wire::client::{Action, Status};
 
@@ -51,7 +52,8 @@ pub fn promote(clusters: &mut dyn Clusters, asked: &Promotion) -> Result<Promote
     let copy = KeyspaceInfo::named(&table, name)?.id;
     let has_records = table.keyspace(RECORDS).is_some();
     let first = if has_records { get(clusters, record_of(name))? } else { Found::default() };
-    if first.value.is_none() {
+    // A copy must be able to take writes again even if somebody has deleted its record.
+    if first.value.is_none() && !table.is_copy(copy) {
         let text = format!(
             "no mirror has written to {name:?} here; run this at the target, with the name of the copy"
         );
@@ -59,7 +61,7 @@ pub fn promote(clusters: &mut dyn Clusters, asked: &Promotion) -> Result<Promote
     }
     let is_repeat = first.record().is_barred;
     let is_fenced = (copy.is_strong() || table.level >= Level::ELEVEN)
-        && (is_repeat || first.record().saved_at.is_some());
+        && (is_repeat || table.is_copy(copy) || first.record().saved_at.is_some());
     let has_caught_up = !is_repeat && !asked.is_forced && await_mirror(clusters, asked, first)?;
     let complete_until = loop {
         let found = get(clusters, record_of(name))?;
@@ -92,7 +94,31 @@ pub fn promote(clusters: &mut dyn Clusters, asked: &Promotion) -> Result<Promote
         clusters.tell(Notice::Waits("the mirror is barred, and its lock has yet to end".to_owned()));
         rest(clusters)?;
     }
+    insist(clusters, |clusters| admit_clients(clusters, name))
+        .map_err(|error| still_read_only(name, error))?;
     Ok(Promoted { complete_until, has_caught_up, is_repeat, is_fenced })
+}
+
+/// Has the manager let clients write the copy. It is asked even if the table shows no mark, because a mirror's request
+/// for one may still be on its way.
+fn admit_clients(clusters: &mut dyn Clusters, name: &str) -> Result<(), client::Error> {
+    let table = clusters.table(Side::Target)?;
+    if table.level < Level::THIRTEEN {
+        return Ok(());
+    }
+    let request = Edit::Promote(name.to_owned()).request(KeyspaceInfo::named(&table, name)?.id);
+    call(clusters, Side::Target, Call::Ask { to: Target::Manager, request }).map(drop)
+}
+
+/// Adds to an error of the last step what state the promotion has reached.
+fn still_read_only(name: &str, error: Error) -> Error {
+    let Error::Call(error) = error else { return error };
+    let text = format!(
+        "mirrors are barred from {name:?}, but it may still refuse writes: {}. Repeat this command when the target's \
+         manager answers",
+        error.text
+    );
+    client::Error::new(error.kind, text).into()
 }
 
 /// Waits while a mirror is still copying changes made before this call. Returns whether all of them have arrived.

@@ -7,12 +7,13 @@ use crate::limits::UPSTREAM_MAX;
 use crate::opening::Keyspace;
 use bytes::Bytes;
 use gtstore_protocol::client::{Answer, Call, Item};
+use gtstore_protocol::ring::MIRROR_RECORDS;
 use gtstore_protocol::wire::client::{Action, Command, Condition};
 use gtstore_protocol::wire::watch::WatchPosition;
 use serde_json::{Value, json};
 
 /// The keyspace of the records and the locks.
-pub const RECORDS: &str = "mirrors";
+pub const RECORDS: &str = MIRROR_RECORDS;
 
 /// A mirror's record. Times are read from the mirror's clock, and stored as UTC text that sorts chronologically.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -110,6 +110,7 @@ impl Trouble {
                 | Rejection::BadCommand
                 | Rejection::TransactionTooLarge
                 | Rejection::ReservedKey
+                | Rejection::ReadOnly
                 | Rejection::WrongKind
                 | Rejection::NotOnDataPath,
                 _,

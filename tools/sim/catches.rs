@@ -209,6 +209,8 @@ pub const CATCHES: &[Catch] = &[
     bug(SiblingsReplacedFirst, Mirrors, 3, "lacks a sibling"),
     bug(CompleteBeforeStrays, Mirrors, 2, "was not deleted"),
     bug(TrustCopy, Mirrors, 3, "stays different"),
+    bug(WriteToCopy, Mirrors, 2, "a client's write to the copy ends with None"),
+    bug(MarkAfterPromotion, Mirrors, 2, "a promoted copy refuses a write"),
     bug(RepairInOldWatch, Mirrors, 3, "stays different"),
     bug(MirrorInRing, Mirrors, 0, "back to the source"),
     bug(FollowLostSource, Mirrors, 5, "was evicted...keys of the copy were not kept"),

@@ -164,11 +164,16 @@ fn prepare(
         ));
     }
     if there.keyspace(RECORDS).is_none() {
-        let settings = SettingsChoice { strong: true, ..SettingsChoice::default() };
-        let choice = KeyspaceChoice { settings, ..KeyspaceChoice::default() };
-        create(target, Item::new(RECORDS, copy.clone()), choice).map_err(at_target)?;
+        create_records(target, copy).map_err(at_target)?;
     }
     Ok(())
+}
+
+/// Creates the keyspace of the mirrors' records, and waits until the record of `copy` can be read.
+fn create_records(target: &mut Store, copy: &str) -> Result<(), Error> {
+    let settings = SettingsChoice { strong: true, ..SettingsChoice::default() };
+    let choice = KeyspaceChoice { settings, ..KeyspaceChoice::default() };
+    create(target, Item::new(RECORDS, copy.to_owned()), choice).map(drop)
 }
 
 /// Creates the keyspace that `item` names, and waits until a read of `item` finds that keyspace. Returns the

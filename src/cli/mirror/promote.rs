@@ -1,14 +1,14 @@
 //! `gtstore mirror promote`: the switch-over to a copy, at the target.
 
 use super::shortfall::Shortfall;
-use super::{failure_of, sockets};
+use super::{create_records, failure_of, sockets};
 use crate::ask::keyspace_name;
 use crate::exit::CommandResult;
 use crate::interrupt;
 use crate::output::{Output, cell, object};
 use crate::progress::Progress;
 use gtstore_client::{Call, Error, Outcome, Store, Target};
-use gtstore_mirror::{Clusters, Notice, Promoted, Promotion, Side, Wait};
+use gtstore_mirror::{Clusters, Notice, Promoted, Promotion, RECORDS, Side, Wait};
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::types::Now;
@@ -33,6 +33,11 @@ pub(crate) fn promote(store: &mut Store, out: &mut Output<'_>, asked: &Promote) 
         is_forced: asked.is_forced,
         planted: Planted::NONE,
     };
+    let table = store.table(Target::Any)?;
+    // A copy stays read-only if the keyspace of the records is deleted, and its promotion needs a place for the bar.
+    if table.keyspace(RECORDS).is_none() && table.keyspace(&copy).is_some_and(|(id, _)| table.is_copy(id)) {
+        create_records(store, &copy)?;
+    }
     let mut promoter = Promoter { store, progress: Progress::new("promoting", "", None) };
     let promoted = gtstore_mirror::promote(&mut promoter, &promotion);
     promoter.progress.clear();

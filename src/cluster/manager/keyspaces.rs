@@ -250,6 +250,8 @@ pub(super) fn edit_logged(table: &mut Table, id: KeyspaceId, edit: &Edit) -> Res
         }
         Edit::Lead(node) => log::info!("keyspace {}, {name:?}, is now led by node {node}", id.0),
         Edit::Reads(reads) => log::info!("keyspace {}, {name:?}, now has {reads} reads", id.0),
+        Edit::MarkCopy { .. } => log::info!("keyspace {}, {name:?}, is a mirror's read-only copy", id.0),
+        Edit::Promote(_) => log::info!("keyspace {}, {name:?}, is promoted, and takes writes", id.0),
         Edit::Resize(_) if let Some(n) = table.next_n(id) => {
             log::info!("keyspace {}, {name:?}, is changing to n {n}", id.0);
         }

@@ -51,6 +51,12 @@ impl Env {
             && !self.is_planted(Mutant::WriteWhileSealed)
     }
 
+    /// Whether a keyspace is a mirror's copy, which takes only the mirror's writes.
+    #[inline]
+    pub(super) fn is_copy(&self, keyspace: KeyspaceId) -> bool {
+        self.table().is_some_and(|table| table.is_copy(keyspace)) && !self.is_planted(Mutant::WriteToCopy)
+    }
+
     /// Whether a coordinator's batch is for an eventual keyspace that has been sealed for longer than the grace.
     #[inline]
     pub(super) fn is_batch_sealed(&self, records: &Records) -> bool {

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use gtstore_access::admin::AccessRequest;
 use gtstore_access::{Caller, Keys, Need, Principal, Refusal, Role};
-use gtstore_protocol::ring::{Edit, Table};
+use gtstore_protocol::ring::{Edit, MIRROR_RECORDS, Table};
 use gtstore_protocol::types::Key;
 use gtstore_protocol::version::Context;
 use gtstore_protocol::wire::activity::{Ask, Protocol};
@@ -152,6 +152,11 @@ pub fn permit(caller: &Caller, request: &Request<'_>) -> Result<(), Refusal> {
         Request::EditKeyspace(_, Edit::Rename(_) | Edit::RenameSealed { .. }) => {
             role("keyspace", Role::Keyspaces).and_then(|()| caller.require("keyspace", &EVERYTHING))
         }
+        // A mirror and a promotion need no role. The manager checks that the name is the keyspace's.
+        Request::EditKeyspace(_, Edit::MarkCopy { name, .. }) => {
+            caller.require("keyspace", &[Need::Write(Keys::Prefix(name, b"")), need_of_record(name)])
+        }
+        Request::EditKeyspace(_, Edit::Promote(name)) => caller.require("keyspace", &[need_of_record(name)]),
         Request::EditKeyspace(_, Edit::Lead(_)) => role("cluster", Role::Cluster),
         Request::EditKeyspace(
             _,
@@ -208,6 +213,11 @@ pub fn permit(caller: &Caller, request: &Request<'_>) -> Result<(), Refusal> {
         | Request::HttpAddr
         | Request::Process => caller.permit("status", &[Need::Login]),
     }
+}
+
+/// The right to write the record of the mirror that keeps the copy with this name.
+fn need_of_record(copy: &str) -> Need<'_> {
+    Need::Write(Keys::One(MIRROR_RECORDS, copy.as_bytes()))
 }
 
 /// Authorizes a request of a backup. The start of each snapshot (a cut) is audited, but not each page that is read.
@@ -343,6 +353,8 @@ pub fn change(request: &Request<'_>, table: Option<&Table>) -> Option<(&'static 
                 Edit::Place(placement) => format!("set {name}: placement {placement}"),
                 Edit::LostPops(lost_pops) => format!("set {name}: {lost_pops} lost pops"),
                 Edit::Reads(reads) => format!("set {name}: {reads} reads"),
+                Edit::MarkCopy { .. } => format!("make {name} a mirror's copy"),
+                Edit::Promote(_) => format!("promote {name}"),
                 Edit::Set(set) | Edit::Resize(set) => {
                     format!("set {name}: n {}, r {}, w {}, {}", set.n, set.r, set.w, set.durability)
                 }

@@ -135,6 +135,7 @@ fn status_of_reason(reason: Rejection) -> (u16, &'static str) {
         Rejection::Contended => (503, "contended"),
         Rejection::Sealed => (503, "sealed"),
         Rejection::MajorityLost => (503, "majority_lost"),
+        Rejection::ReadOnly => (409, "read_only"),
         Rejection::Held => (409, "held"),
         Rejection::TransactionTooLarge => (413, "transaction_too_large"),
         Rejection::ReservedKey => (400, "reserved_key"),

@@ -163,6 +163,8 @@ impl KeyspaceCall {
             | Edit::DeleteSealed { .. }
             | Edit::RenameSealed { .. }
             | Edit::Lead(_)
+            | Edit::MarkCopy { .. }
+            | Edit::Promote(_)
             | Edit::Reads(_) => None,
         };
         let seal = Edit::Seal(before.name.clone());

@@ -333,6 +333,10 @@ macro_rules! with_feature_bugs {
         CompleteBeforeStrays,
         /// A mirror does not watch its copy for writes by other clients.
         TrustCopy,
+        /// A node takes a client's write to a mirror's copy.
+        WriteToCopy,
+        /// A mirror's delayed request marks a copy that has been promoted meanwhile.
+        MarkAfterPromotion,
         /// A mirror does not restart its watch of the source after it has repaired a key by reading it directly. The
         /// watch drops an event that equals the last one it sent for that key, so the copy can keep the value that the
         /// repair read.

@@ -20,7 +20,8 @@ pub use databases::{DATABASE_NAMES, database_number};
 pub use hash::{HASH_SLOTS, hash_slot, sector_of, sector_of_slot, tag_beside, tag_for_slot, tag_of};
 pub use keyspaces::{
     DatabaseOptions, Edit, KeyspaceChoice, KeyspaceError, KeyspaceLimits, KeyspaceState, LimitsChoice, Loss,
-    LostCopies, LostPops, NewKeyspace, Reads, SEAL_LIFTED, SectorSet, SettingsChoice, WhenFull,
+    LostCopies, LostPops, MIRROR_RECORDS, NewKeyspace, Reads, SEAL_LIFTED, SectorSet, SettingsChoice,
+    Standby, WhenFull,
 };
 pub(crate) use leaders::Choice;
 pub use leaders::Leaders;

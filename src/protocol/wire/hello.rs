@@ -48,9 +48,19 @@ pub const MIRRORS: u64 = 256;
 pub const KEYSPACE_STATES: u64 = 512;
 /// The bit of `capabilities` for tables with the fields that level 12 adds.
 pub const LEVEL_TWELVE: u64 = 1024;
+/// The bit of `capabilities` for tables that mark mirrors' copies, and for the refusal of a write to such a copy.
+pub const COPIES: u64 = 2048;
 /// All capabilities of this build.
-const CAPABILITIES: u64 =
-    PACKS | EXPIRY_TIMES | BACKUPS | WATCHES | LIMITS | LEVELS | MIRRORS | KEYSPACE_STATES | LEVEL_TWELVE;
+const CAPABILITIES: u64 = PACKS
+    | EXPIRY_TIMES
+    | BACKUPS
+    | WATCHES
+    | LIMITS
+    | LEVELS
+    | MIRRORS
+    | KEYSPACE_STATES
+    | LEVEL_TWELVE
+    | COPIES;
 
 /// Marks the error text of a failed dial that a retry cannot fix: a wrong login, or a certificate that is not trusted.
 pub const DENIED: &str = "access denied";

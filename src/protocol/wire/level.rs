@@ -1,17 +1,17 @@
-//! The encoding of what levels 10 to 12 add to the table: three wrappers that clients get too, and one for servers.
+//! The encoding of what levels 10 to 13 add to the table: four wrappers that clients get too, and one for servers.
 //!
 //! ```text
-//! servers' wrapper ( revisions ( level 12 ( states ( shared wrapper ( limits ( table ) ) ) ) ) )
+//! servers' wrapper ( revisions ( standbys ( level 12 ( states ( shared wrapper ( limits ( table ) ) ) ) ) ) )
 //! each: | format u16 | level u16 | the inner bytes | fields | CRC-32C |
 //! ```
 //! A table at level 9 has none of them, and so must have the defaults in these fields. The states and homes of
 //! keyspaces, the members' machines and the leaders belong to level 11, and their wrapper is left out while there are
-//! none. So is the wrapper of level 12 while its fields have their defaults. A client gets only the wrappers that it
+//! none. So are the later wrappers while their fields have their defaults. A client gets only the wrappers that it
 //! can read.
 
 use super::codec::{DecodeError, Reader, Writer};
 use super::field::{Ascending, Field, List, Max};
-use super::layout::structs;
+use super::layout::{enums, structs};
 use super::revisions::summed;
 use super::table::checked;
 use super::{keyspace_limits, resize};
@@ -19,7 +19,9 @@ use crate::limits::{
     ADDR_BYTES_MAX, KEYSPACES_MAX, LOST_HOLDERS_MAX, MANAGER_BODY_BYTES_MAX, MANAGERS_MAX, MEMBERS_MAX,
     SECTORS_MAX,
 };
-use crate::ring::{Homes, KeyspaceState, Leaders, Level, Loss, LostCopies, Managers, SectorSet, Table};
+use crate::ring::{
+    Homes, KeyspaceState, Leaders, Level, Loss, LostCopies, Managers, SectorSet, Standby, Table,
+};
 use crate::types::KeyspaceId;
 use bytes::Bytes;
 
@@ -56,6 +58,10 @@ pub(super) const STATES: Wrapper =
 /// leaders, the settings for reads, and the newer limits of keyspaces. Clients get it too.
 pub(super) const TWELVE: Wrapper =
     Wrapper { format: 261, is_needed: has_twelve, write: write_twelve, read: read_twelve, ..SHARED };
+/// The outer layer of the table with the marks of mirrors' copies, which belong to level 13. Clients get it too, so
+/// that a mirror sees whether its copy is marked.
+pub(super) const STANDBYS: Wrapper =
+    Wrapper { format: 262, is_needed: has_standbys, write: write_standbys, read: read_standbys, ..SHARED };
 
 fn write_shared(table: &Table, out: &mut Writer) {
     resize::write(table, out);
@@ -163,6 +169,25 @@ fn read_twelve(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError
     keyspace_limits::read_newer(table, reader)?;
     let is_valid = table.level >= Level::TWELVE && has_twelve(table);
     if is_valid { Ok(()) } else { Err(DecodeError::Invalid("fields of level 12")) }
+}
+
+enums! {
+    Standby, "standby" { 1 => Copy, 2 => Promoted(epoch) }
+}
+
+fn has_standbys(table: &Table) -> bool {
+    !table.standbys.is_empty()
+}
+
+fn write_standbys(table: &Table, out: &mut Writer) {
+    Field::<Ascending<KEYSPACES_MAX>>::write(&table.standbys, out);
+}
+
+fn read_standbys(table: &mut Table, reader: &mut Reader) -> Result<(), DecodeError> {
+    table.standbys = Field::<Ascending<KEYSPACES_MAX>>::read(reader, "standbys")?;
+    let are_known = table.standbys.keys().all(|id| table.keyspaces.contains_key(id));
+    let is_valid = table.level >= Level::THIRTEEN && has_standbys(table) && are_known;
+    if is_valid { Ok(()) } else { Err(DecodeError::Invalid("standbys")) }
 }
 
 fn write_servers(table: &Table, out: &mut Writer) {

@@ -57,7 +57,8 @@ pub fn encode_table(table: &Table) -> Bytes {
         Field::<ClientAddrs>::write(&table.client_addrs, &mut out);
     }
     let shared = level::SHARED.wrap(table, keyspace_limits::wrap(table, revisions::summed(out)));
-    let for_clients = level::TWELVE.wrap(table, level::STATES.wrap(table, shared));
+    let twelve = level::TWELVE.wrap(table, level::STATES.wrap(table, shared));
+    let for_clients = level::STANDBYS.wrap(table, twelve);
     level::SERVERS.wrap(table, revisions::wrap(table, for_clients))
 }
 
@@ -77,6 +78,10 @@ fn decode_revised(bytes: Bytes) -> Result<Table, DecodeError> {
 }
 
 fn decode_unrevised(bytes: Bytes) -> Result<Table, DecodeError> {
+    level::STANDBYS.unwrap(bytes, decode_twelve)
+}
+
+fn decode_twelve(bytes: Bytes) -> Result<Table, DecodeError> {
     level::TWELVE.unwrap(bytes, |inner| level::STATES.unwrap(inner, decode_shared))
 }
 
@@ -149,6 +154,7 @@ fn decode_plain(bytes: Bytes) -> Result<Table, DecodeError> {
         limits: BTreeMap::new(),
         returning: Default::default(),
         reads: Default::default(),
+        standbys: Default::default(),
         states: BTreeMap::new(),
         losses: BTreeMap::new(),
         resize: Default::default(),

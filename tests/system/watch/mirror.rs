@@ -174,11 +174,12 @@ fn keys_from_elsewhere_are_replaced_only_on_request_and_a_second_mirror_waits() 
     first.wait();
     source.store().with_ttl(Duration::from_secs(1000)).put("key:0", "later").unwrap();
     await_equal(&source, &target, "");
-    // The switch-over of the manual.
+    // A bar by hand stops the mirrors, and only a promotion lets clients write.
     target.store_in("mirrors", 0).put("default", "stopped").unwrap();
     let records = target.store_in("mirrors", 0);
     let lock = records.try_lock("default/lock", Duration::from_secs(10), PATIENCE).unwrap();
     lock.expect("the mirror lets go of its lock").release().unwrap();
+    assert!(start(&target, &["mirror", "promote"]).wait().success());
     target.store().put("key:0", "after the switch").unwrap();
     source.store().put("key:0", "a straggler").unwrap();
     assert_eq!(second.wait().code(), Some(6));

@@ -5,9 +5,11 @@ use super::{contents, fill, start};
 use crate::common::cluster::Cluster;
 use crate::common::process::Process;
 use crate::common::secure::{complaint, gtstore, printed, text};
-use crate::common::wait_until;
+use crate::common::{retry_until_applied, wait_until};
+use crate::http::http;
 use crate::redis::client::Client;
-use gtstore::client::Durability;
+use gtstore::client::{Durability, Op, Reason, Transaction};
+use gtstore_protocol::ring::Level;
 use serde_json::Value;
 use std::process::Output;
 
@@ -27,6 +29,10 @@ fn run_all(redis: &mut Client, lines: &[&str]) {
     }
 }
 
+fn is_read_only(reply: &str) -> bool {
+    reply.starts_with("-READONLY") && reply.contains("gtstore mirror promote")
+}
+
 /// Fills a hash with fields of 100 bytes.
 fn fill_hash(redis: &mut Client, key: &str, fields: usize) {
     for first in (0..fields).step_by(500) {
@@ -39,6 +45,78 @@ fn fill_hash(redis: &mut Client, key: &str, fields: usize) {
 fn bytes_written(process: &Process) -> u64 {
     let io = std::fs::read_to_string(format!("/proc/{}/io", process.pid())).unwrap();
     io.lines().find_map(|line| line.strip_prefix("wchar: ")?.parse().ok()).unwrap()
+}
+
+#[test]
+fn a_copy_refuses_writes_on_every_port_until_it_is_promoted() {
+    let (mut source, mut target) = (Cluster::new(1, 1), Cluster::new(3, 3));
+    run_all(&mut Client::of(&mut source.nodes[0]), &["SET string v", "RPUSH list a b"]);
+    source.store().put("string", "v").unwrap();
+    let mirrors = ["redis-0", "default"].map(|name| mirror(&source, &target, &["-k", name]));
+    for (name, running) in ["redis-0", "default"].into_iter().zip(&mirrors) {
+        running.logged.after("caught up");
+        let mut store = target.store_in(name, 0);
+        assert_eq!(store.put("own", "v").unwrap_err().reason, Some(Reason::READ_ONLY), "{name}");
+        assert_eq!(store.delete("string").unwrap_err().reason, Some(Reason::READ_ONLY), "{name}");
+        let path = format!("/v1/kv/own?keyspace={name}");
+        assert_eq!(http(&mut target.nodes[1]).ask("PUT", &path, "", b"v").json()["code"], "read_only");
+    }
+    let transaction = Transaction::new().then(Op::put("own", "v"));
+    assert_eq!(
+        target.store_in("redis-0", 0).commit(transaction).unwrap_err().reason,
+        Some(Reason::READ_ONLY)
+    );
+    for node in &mut target.nodes {
+        let mut copy = Client::of(node);
+        for line in [
+            "SET own v",
+            "MSET a 1 b 2",
+            "LPOP list",
+            "BLPOP list 0",
+            "EXPIRE string 1",
+            "FLUSHDB",
+            "FLUSHALL",
+        ] {
+            let reply = copy.ask(line);
+            assert!(is_read_only(&reply), "{line}: {reply}");
+        }
+        run_all(&mut copy, &["MULTI", "INCR count", "GET string"]);
+        let reply = copy.ask("EXEC");
+        assert!(is_read_only(&reply), "{reply}");
+        let reply = copy.ask("EVAL return(redis.call('del',KEYS[1])) 1 string");
+        assert!(is_read_only(&reply), "{reply}");
+        run_all(&mut copy, &["SCRIPT LOAD return(1)", "WATCH list", "MULTI", "GET string", "EXEC", "SCAN 0"]);
+        assert_eq!(copy.ask("EVAL_RO return(redis.call('llen',KEYS[1])) 1 list"), "2");
+        assert_eq!(copy.ask("DBSIZE"), "2");
+    }
+    json(promote(&target, &["-k", "redis-0"]));
+    run_all(&mut Client::of(&mut target.nodes[0]), &["SET own v", "FLUSHDB"]);
+    assert!(target.store().put("own", "v").is_err(), "the other copy is not promoted");
+}
+
+#[test]
+fn a_promotion_without_a_manager_fails_and_is_completed_by_its_repeat() {
+    let (source, mut target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    let mut running = mirror(&source, &target, &[]);
+    running.logged.after("caught up");
+    let node = target.nodes[0].addr();
+    target.manager.kill();
+    let said = complaint(gtstore(&[("GTSTORE_MANAGER", &node)], &["mirror", "promote"], ""));
+    assert!(said.contains("may still refuse writes"), "{said}");
+    assert_eq!(running.wait().code(), Some(6));
+    target.manager.start(None);
+    assert_eq!(json(promote(&target, &[]))["already_promoted"], true);
+    wait_until("a write", || target.store().put("own", "v").ok());
+}
+
+#[test]
+fn a_copy_whose_mirror_and_record_are_gone_is_promoted_by_force() {
+    let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+    mirror(&source, &target, &[]).logged.after("caught up");
+    retry_until_applied("the deletion", || target.store().delete_keyspace("mirrors"));
+    assert_eq!(target.store().put("own", "v").unwrap_err().reason, Some(Reason::READ_ONLY));
+    json(promote(&target, &["--force"]));
+    target.store().put("own", "v").unwrap();
 }
 
 #[test]
@@ -184,8 +262,8 @@ fn a_promotion_does_not_wait_for_a_strong_source_that_has_died_at_rest() {
 }
 
 #[test]
-fn a_large_flush_of_the_copy_is_undone() {
-    let (source, mut target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+fn below_level_thirteen_a_large_flush_of_the_copy_is_undone() {
+    let (source, mut target) = (Cluster::new(1, 1), Cluster::at_level(Level::TWELVE, 1, 1));
     source.create_strong("redis-0", Durability::Os);
     fill(&mut source.store_in("redis-0", 0), 0..10, "value");
     let mut running = mirror(&source, &target, &["-k", "redis-0"]);
@@ -243,8 +321,8 @@ fn a_mirror_that_would_close_a_ring_is_refused_until_its_source_is_promoted() {
 }
 
 #[test]
-fn what_others_do_to_the_copy_is_undone_also_if_no_mirror_was_running() {
-    let (mut source, mut target) = (Cluster::new(1, 1), Cluster::new(1, 1));
+fn what_others_do_to_the_copy_is_undone_until_the_upgrade_is_finished_and_then_refused() {
+    let (mut source, mut target) = (Cluster::new(1, 1), Cluster::at_level(Level::TWELVE, 1, 1));
     let mut redis = Client::of(&mut source.nodes[0]);
     fill_hash(&mut redis, "hash", 500);
     run_all(&mut redis, &["SET string v"]);
@@ -261,6 +339,8 @@ fn what_others_do_to_the_copy_is_undone_also_if_no_mirror_was_running() {
     second.logged.after("somebody else has changed");
     wait_until("the stray's deletion", || (copy.ask("EXISTS stray") == "0").then_some(()));
     wait_until("the hash's repair", || (copy.ask("HGETALL hash") == redis.ask("HGETALL hash")).then_some(()));
+    assert!(start(&target, &["cluster", "upgrade", "--finish"]).wait().success());
+    wait_until("a refusal", || is_read_only(&copy.ask("DEL absent")).then_some(()));
 }
 
 #[test]
@@ -330,10 +410,11 @@ fn the_rights_of_the_manual_are_enough_to_mirror_and_to_promote() {
         &["--tls", text(&here), "mirror", "-k", "carts", "--to", &to, "--to-tls", text(&there)],
     );
     running.logged.after("caught up");
-    target.store_in("carts", 0).put("stray", "value").unwrap();
+    assert_eq!(target.store_in("carts", 0).put("own", "value").unwrap_err().reason, Some(Reason::READ_ONLY));
     await_equal(&source, &target, "carts");
     let promoter = target.certify("user", "promoter");
     let said = printed(target.run_as(&promoter, &["mirror", "promote", "-k", "carts"], ""));
     assert!(said.contains("carts is promoted") && said.contains("after this command began"), "{said}");
     assert_eq!(running.wait().code(), Some(6));
+    target.store_in("carts", 0).put("own", "value").unwrap();
 }

@@ -122,9 +122,18 @@ impl Stage {
 
     /// Begins a call at the client of the node with this index.
     pub(super) fn call(&mut self, client: usize, request: Call) -> usize {
+        self.call_as(self.clients[client], request)
+    }
+
+    /// Begins a call to the manager, and returns its index.
+    pub(super) fn call_manager(&mut self, request: Call) -> usize {
+        self.call_as(self.admin, request)
+    }
+
+    fn call_as(&mut self, client: ProcId, request: Call) -> usize {
         let call = CallId(self.calls.len() as u64);
         self.calls.push(Made { request: request.clone(), began_ms: self.now_ms(), ended: None });
-        self.world.call(self.clients[client], call, request);
+        self.world.call(client, call, request);
         self.calls.len() - 1
     }
 

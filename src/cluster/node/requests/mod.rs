@@ -433,6 +433,12 @@ impl Requests {
                 self.strong.begin(to, request, checked, loaded, env).map(|()| None)?
             }
             Some(_) if env.is_sealed(checked.place.keyspace) => return Err(Rejection::Sealed.into()),
+            // An eventual keyspace takes no commands but bundles and the writes of mirrors.
+            Some(_)
+                if env.is_copy(checked.place.keyspace) && (request.is_bundle() || !request.is_command()) =>
+            {
+                return Err(Rejection::ReadOnly.into());
+            }
             Some(write) if request.is_bundle() => {
                 return Ok(self.write_bundle(to, (request, write), checked.deadline, env)?);
             }

@@ -232,10 +232,11 @@ impl Batches {
         match reason {
             // These refusals may not apply to every command of the batch, so each is retried as a task of its own. A
             // full disk still allows reads and pops. The limit on values applies to each command separately. A lost
-            // majority may concern only the sector to which the batch was addressed.
+            // majority may concern only the sector to which the batch was addressed. A mirror's copy allows reads.
             Rejection::DiskFull { .. }
             | Rejection::OutOfMemory
             | Rejection::ValueTooLarge { .. }
+            | Rejection::ReadOnly
             | Rejection::MajorityLost => {
                 runs.iter_mut().for_each(|run| run.submission.commands.note_progress(0, run.count));
                 let (last, others): (Vec<_>, Vec<_>) =

@@ -70,6 +70,7 @@ pub(super) fn refusal(reason: Rejection) -> Reply {
         | Rejection::Unreadable { .. } => (Fate::Transient, "CLUSTERDOWN"),
         // This state does not end by itself, so a blocked command fails instead of waiting.
         Rejection::MajorityLost => (Fate::Refused, "CLUSTERDOWN"),
+        Rejection::ReadOnly => (Fate::Refused, "READONLY"),
         Rejection::DiskFull { .. } | Rejection::OutOfMemory | Rejection::HintsFull => (Fate::Refused, "OOM"),
         Rejection::EmptyKey
         | Rejection::KeyTooLong { .. }

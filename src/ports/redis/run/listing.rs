@@ -262,6 +262,15 @@ impl Listing {
             }
             Goal::Flush { .. } => {
                 self.check_rights(cx)?;
+                // The deletes would be refused too, but the reply could then not say that nothing was changed.
+                if cx
+                    .local
+                    .keyspace_of(&self.database)
+                    .zip(cx.local.table)
+                    .is_some_and(|(id, it)| it.is_copy(id))
+                {
+                    return Err(refusal(Rejection::ReadOnly));
+                }
                 return Ok(self.begin_pass(Pass::EarlierLoans, cx));
             }
             Goal::Keys(_) | Goal::Size => Position::default(),

@@ -14,6 +14,7 @@ mod limits;
 mod loss;
 mod pops;
 mod reads;
+mod standby;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ pub use limits::{KeyspaceLimits, LimitsChoice, WhenFull};
 pub use loss::{Loss, LostCopies, SectorSet};
 pub use pops::LostPops;
 pub use reads::Reads;
+pub use standby::{MIRROR_RECORDS, Standby};
 pub use state::{KeyspaceState, SEAL_LIFTED};
 
 use super::{Conflict, Durability, Keyspace, KeyspaceSettings, Level, NameError, Placement, Revision, Table};
@@ -75,6 +77,15 @@ pub enum Edit {
     LostPops(LostPops),
     /// Set how the leader answers reads. Sent only from level 12 on.
     Reads(Reads),
+    /// Make the keyspace a mirror's copy, which refuses the writes of clients. Sent only from level 13 on.
+    MarkCopy {
+        /// The name that the keyspace must still have.
+        name: String,
+        /// The request is refused if the keyspace was promoted after this epoch.
+        seen: Epoch,
+    },
+    /// Let clients write a mirror's copy, provided that it still has this name. Sent only from level 13 on.
+    Promote(String),
 }
 
 /// The keyspace settings given on a command line or in an HTTP query. A setting that was not given is `None`.
@@ -229,10 +240,12 @@ impl Table {
             Edit::Lead(node) => return self.choose_leader(id, *node),
             Edit::LostPops(lost_pops) => return self.set_lost_pops(id, *lost_pops),
             Edit::Reads(reads) => return self.set_reads(id, *reads),
-            Edit::Seal(name) if *name != before.name => {
+            Edit::Seal(name) | Edit::MarkCopy { name, .. } | Edit::Promote(name) if *name != before.name => {
                 return Err(KeyspaceError::NotNow(SEAL_LIFTED.to_owned()));
             }
             Edit::Seal(_) => return self.seal(id),
+            Edit::MarkCopy { seen, .. } => return self.mark_copy(id, *seen),
+            Edit::Promote(_) => return self.promote(id),
             Edit::DeleteSealed { seal, .. } => return self.edit_sealed(id, *seal, &Edit::Delete),
             Edit::RenameSealed { name, .. } if *name == before.name => return Ok(()),
             Edit::RenameSealed { seal, name } => {
@@ -249,6 +262,8 @@ impl Table {
                 // under the old name is then refused, and cannot hit the keyspace under its new name.
                 if *name != before.name {
                     self.lift_seal(id);
+                    // A mirror finds its copy by the name, so it writes a renamed one no more.
+                    self.standbys.entry(id).and_modify(|it| *it = Standby::Promoted(self.epoch));
                 }
                 Some(Keyspace { name: name.clone(), ..before })
             }
@@ -292,6 +307,7 @@ impl Table {
 
     /// Whether a flush may replace the keyspace with an empty one. It may not if few keyspace ids are left, if there
     /// are too many keyspaces or too many are draining, or while the keyspace's number of copies or placement changes.
+    /// Nor may it replace a mirror's copy.
     #[doc(hidden)]
     #[must_use]
     pub fn may_replace(&self, id: KeyspaceId) -> bool {
@@ -304,6 +320,7 @@ impl Table {
             && self.draining().count() < FLUSH_DRAINING_MAX
             && self.keyspaces.len() < KEYSPACES_MAX
             && !self.redistributes(id)
+            && !self.is_copy(id)
     }
 
     /// Deletes a strong keyspace, and creates an empty one with the same name, settings, limits, home, origin
@@ -414,6 +431,8 @@ impl Table {
             | Edit::Lead(_)
             | Edit::LostPops(_)
             | Edit::Reads(_)
+            | Edit::MarkCopy { .. }
+            | Edit::Promote(_)
             | Edit::Limit(_) => Err(KeyspaceError::Deleted),
         }
     }
@@ -428,6 +447,7 @@ impl Table {
             self.limits.remove(&id);
             self.returning.remove(&id);
             self.reads.remove(&id);
+            self.standbys.remove(&id);
             self.losses.remove(&id);
             self.resize.first_n.remove(&id);
             self.cancel_resize(|changing, _| changing == id);

@@ -12,7 +12,7 @@ pub use hosts::Host;
 pub use staged::Change;
 
 use super::hash::sector_of;
-use super::{Homes, KeyspaceLimits, KeyspaceState, Leaders, Level, Loss, Managers, Reads, Resize};
+use super::{Homes, KeyspaceLimits, KeyspaceState, Leaders, Level, Loss, Managers, Reads, Resize, Standby};
 use crate::limits::{
     KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX, PROFILE_KEY_BYTES_MAX, PROFILE_VALUE_BYTES_MAX, REPLICAS_MAX,
     VALUE_BYTES_MAX,
@@ -212,6 +212,8 @@ pub struct Table {
     /// The [setting for reads](Self::reads_of) of each strong keyspace that has ever had leased reads. It is empty
     /// below level 12.
     pub reads: BTreeMap<KeyspaceId, Reads>,
+    /// The keyspaces that are [a mirror's copy](Self::is_copy), or were promoted. It is empty below level 13.
+    pub standbys: BTreeMap<KeyspaceId, Standby>,
     /// Extra state for each keyspace whose writes were ever stopped (sealed), or that replaced another in a flush.
     pub states: BTreeMap<KeyspaceId, KeyspaceState>,
     /// For each strong keyspace that has lost a majority of the copies of some sector, the latest such loss.
@@ -412,6 +414,7 @@ impl Table {
             limits: BTreeMap::new(),
             returning: BTreeSet::new(),
             reads: BTreeMap::new(),
+            standbys: BTreeMap::new(),
             states: BTreeMap::new(),
             losses: BTreeMap::new(),
             resize: Resize::default(),

@@ -3,10 +3,10 @@
 //! A server's event loop rewrites each reply as it is sent. So a client knows one address for each node, and needs no
 //! support for `--advertise-clients`.
 
-use super::{ClientReply, DataReply, DataResult, Reason};
+use super::{ClientReply, DataReply, DataResult, Reason, Rejection};
 use crate::ring::{Level, Table};
 use crate::types::NodeId;
-use crate::wire::hello::{KEYSPACE_STATES, LEVEL_TWELVE, LEVELS, LIMITS};
+use crate::wire::hello::{COPIES, KEYSPACE_STATES, LEVEL_TWELVE, LEVELS, LIMITS};
 use crate::wire::table::{decode_table, encode_table, has_client_addrs};
 use crate::wire::{client_table, keyspace_limits, level};
 use bytes::Bytes;
@@ -64,6 +64,11 @@ impl ClientReply {
             return (capabilities() & KEYSPACE_STATES == 0)
                 .then(|| ClientReply::Data(DataReply { by: by.clone(), result }));
         }
+        if let ClientReply::Data(DataReply { result: DataResult::Refused(Reason::READ_ONLY), .. }) = self {
+            // A client of release 0.4.0 would blame its quorum. It shows a text as it is, and does not retry.
+            let text = || format!("{}, with the program of the servers' release", Rejection::ReadOnly);
+            return (capabilities() & COPIES == 0).then(|| ClientReply::Error(text()));
+        }
         let ClientReply::Table(bytes) = self else { return None };
         let readable = table_within(bytes.clone(), capabilities());
         (readable.len() < bytes.len()).then_some(ClientReply::Table(readable))
@@ -74,6 +79,9 @@ impl ClientReply {
 /// read.
 fn table_within(mut bytes: Bytes, capabilities: u64) -> Bytes {
     let lacks = |needed: u64| capabilities & needed != needed;
+    if lacks(COPIES | LEVEL_TWELVE | KEYSPACE_STATES | LEVELS | LIMITS) {
+        bytes = level::STANDBYS.inner(&bytes).unwrap_or(bytes);
+    }
     if lacks(LEVEL_TWELVE | KEYSPACE_STATES | LEVELS | LIMITS) {
         bytes = level::TWELVE.inner(&bytes).unwrap_or(bytes);
     }

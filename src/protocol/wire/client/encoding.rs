@@ -84,6 +84,7 @@ enums! {
         12 => Lead(node),
         11 => LostPops(lost_pops),
         13 => Reads(reads),
+        14 => MarkCopy { name: Max<KEYSPACE_NAME_BYTES_MAX>, seen }, 15 => Promote(name: Max<KEYSPACE_NAME_BYTES_MAX>),
     }
     LostPops, "policy for lost pops" { 1 => Drop, 2 => Return }
     Reads, "setting for reads" { 1 => Confirmed, 2 => Leased }

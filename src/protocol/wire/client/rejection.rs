@@ -43,6 +43,7 @@ pub enum Rejection {
     KeyspaceFull,
     MajorityLost,
     OutOfMemory,
+    ReadOnly,
 }
 
 /// Whether a refused write was applied.
@@ -148,6 +149,7 @@ impl Rejection {
             | Self::BadCommand
             | Self::TransactionTooLarge
             | Self::ReservedKey
+            | Self::ReadOnly
             | Self::WrongKind => (Fault::Caller, Retry::Never, Outcome::Failed),
             Self::TooManySiblings { .. } | Self::Changed | Self::Held => {
                 (Fault::Caller, Retry::Never, Outcome::Conflict)
@@ -183,6 +185,10 @@ impl fmt::Display for Rejection {
             Self::Sealed => f.write_str(
                 "the keyspace takes no writes while it is being flushed, deleted or renamed; nothing was written; \
                  try again, and see `gtstore health` if this lasts",
+            ),
+            Self::ReadOnly => f.write_str(
+                "the keyspace is a mirror's read-only copy; nothing was written; write to its source, or switch over \
+                 with `gtstore mirror promote`",
             ),
             Self::ReservedKey => {
                 f.write_str("keys that begin with the bytes ff fe 00 74 78 are reserved in strong keyspaces")

@@ -22,8 +22,9 @@ use crate::insist;
 use crate::swarm::Tuning;
 use gtstore_mirror::limits::Sizes;
 use gtstore_mirror::{Error, RECORDS, Settings, Side};
+use gtstore_protocol::client::{Call, Item};
 use gtstore_protocol::mutant::Planted;
-use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings};
+use gtstore_protocol::ring::{Conflict, Durability, KeyspaceSettings, Level};
 use losses::Loss;
 use site::{End, Site};
 use traps::Trap;
@@ -66,14 +67,20 @@ pub fn run_mirror(seed: u64, planted: Planted) -> Result<(), String> {
         planted,
     };
     let mut site = Site::new(stage, settings, kind, older)?;
-    (0..STORMS).try_for_each(|_| storm(&mut site))?;
     let traps = Trap::ALL.into_iter().filter(|trap| trap.suits(is_strong, older));
     let traps: Vec<Trap> = traps.collect();
     let trap = traps.get((seed / 4 + seed % 4 * 2) as usize % traps.len().max(1)).copied();
+    // Many clusters finish their upgrade only before the switch-over.
+    if (seed / 16).is_multiple_of(2) || trap.is_some_and(Trap::writes_copy) {
+        site.level = Level::TWELVE;
+    }
+    (0..STORMS).try_for_each(|_| storm(&mut site))?;
     calm(&mut site, trap)?;
     refuse_ring(&mut site)?;
     if !older.contains(&Side::Target) {
+        site.level = Level::NEWEST;
         switch_over(&mut site)?;
+        promote_at_start(&mut site)?;
     }
     site.stage.finish()?;
     Loss::of(seed).map_or(Ok(()), |loss| loss.run(seed, site.settings))
@@ -132,7 +139,24 @@ fn switch_over(site: &mut Site) -> Result<(), String> {
     insist(ended.to_string().contains("barred"), || {
         format!("after a promotion the mirror ends with: {ended}")
     })?;
-    site.check_untouched()
+    site.check_untouched()?;
+    check_writable(site)
+}
+
+/// Mirrors are let back in, and the copy is promoted again just as one starts.
+fn promote_at_start(site: &mut Site) -> Result<(), String> {
+    site.ask(Call::Delete { item: Item::new(RECORDS, COPY), context: None }).map_err(|error| error.text)?;
+    (site.trap, site.books.is_writing, site.settings.replaces) = (Some(Trap::LateMark), false, true);
+    let ended = site.run_mirror(End::KilledAfter(CATCH_UP_MS))?;
+    site.settings.replaces = false;
+    insist(ended.to_string().contains("barred"), || {
+        format!("a mirror that was promoted at its start ends with: {ended}")
+    })?;
+    check_writable(site)
+}
+
+fn check_writable(site: &mut Site) -> Result<(), String> {
+    site.write_as_client().map(drop).map_err(|error| format!("a promoted copy refuses a write: {error}"))
 }
 
 fn expect_end(error: Error) -> Result<(), String> {

@@ -45,6 +45,8 @@ pub(super) struct Site {
     pub(super) promoted: Option<Vec<Option<Contents>>>,
     /// The time for which the mirror's monotonic clock has stood still.
     pub(super) frozen_us: u64,
+    /// The level that the mirror is shown. Below level 13 it does not mark the copy, so clients can write there.
+    pub(super) level: Level,
     /// Which of source and target pretend to run an older release, below compatibility level 11.
     older: &'static [Side],
     watchers: Watchers,
@@ -106,6 +108,7 @@ impl Site {
             copy_made_at: String::new(),
             promoted: None,
             frozen_us: 0,
+            level: Level::NEWEST,
             older,
             watchers: Watchers::default(),
             end: End::KilledAfter(0),
@@ -197,7 +200,11 @@ impl Site {
 
     fn ask_all(&mut self, calls: Vec<Call>) -> Vec<Outcome> {
         let client = self.stage.rng.index(self.stage.nodes.len());
-        let calls: Vec<usize> = calls.into_iter().map(|call| self.stage.call(client, call)).collect();
+        let begin = |call| match call {
+            Call::Ask { .. } => self.stage.call_manager(call),
+            _ => self.stage.call(client, call),
+        };
+        let calls: Vec<usize> = calls.into_iter().map(begin).collect();
         loop {
             match calls.iter().map(|&call| self.stage.outcome_of(call)).collect::<Option<Vec<_>>>() {
                 Some(outcomes) => return outcomes.into_iter().cloned().collect(),
@@ -367,7 +374,7 @@ impl Clusters for Site {
     fn table(&mut self, side: Side) -> Result<Table, Error> {
         let table = self.stage.world.table().ok_or_else(|| Error::new(ErrorKind::Failed, "no manager"))?;
         let mut table = Table::clone(table);
-        table.level = if self.older.contains(&side) { Level::TEN } else { table.level };
+        table.level = if self.older.contains(&side) { Level::TEN } else { self.level };
         Ok(table)
     }
 

@@ -5,12 +5,13 @@ use super::COPY;
 use super::books::{self, GHOST, HASH, STILL};
 use super::losses::Loss;
 use super::site::{Site, action_of, written_key};
+use crate::insist;
 use crate::workload::put;
 use gtstore_mirror::{Promotion, Side, promote};
-use gtstore_protocol::client::{Call, Item};
+use gtstore_protocol::client::{Call, Item, Outcome};
 use gtstore_protocol::ring::Edit;
 use gtstore_protocol::text::utc;
-use gtstore_protocol::wire::client::Action;
+use gtstore_protocol::wire::client::{Action, Reason};
 use gtstore_values::mirror::{Base, Order};
 
 /// A pause, in milliseconds, that is long enough for a leader to delete the pages that belong to no collection.
@@ -33,6 +34,8 @@ pub(super) enum Trap {
     NewCopy,
     /// The copy is promoted while a write is on its way, and the mirror's clock stands still.
     Promotion,
+    /// The copy is promoted while a starting mirror's request to mark it is on its way.
+    LateMark,
     /// The source loses data under a mirror that has caught up.
     Loss(Loss),
 }
@@ -45,9 +48,16 @@ impl Trap {
     pub(super) fn suits(self, is_strong: bool, older: &[Side]) -> bool {
         match self {
             Self::IdleDraft | Self::Interregnum | Self::RivalPatch => is_strong && older.is_empty(),
-            Self::Vandal | Self::Ghost | Self::NewCopy | Self::Promotion => !older.contains(&Side::Target),
+            Self::Vandal | Self::Ghost | Self::NewCopy | Self::Promotion | Self::LateMark => {
+                !older.contains(&Side::Target)
+            }
             Self::Loss(_) => older.is_empty(),
         }
+    }
+
+    /// Whether another client writes the copy, which it can do only below level 13.
+    pub(super) fn writes_copy(self) -> bool {
+        matches!(self, Self::RivalPatch | Self::Vandal)
     }
 }
 
@@ -77,7 +87,13 @@ impl Site {
                 self.is_deaf = true;
                 self.must(put(Item::new(&source, GHOST), "seen once"));
             }
-            Trap::Promotion => self.freeze(Self::promote),
+            Trap::Promotion => self.freeze(|site| {
+                let refusal = site.write_as_client().err().and_then(|error| error.reason);
+                let text = || format!("a client's write to the copy ends with {refusal:?}");
+                site.note(insist(refusal == Some(Reason::READ_ONLY), text));
+                site.promote();
+            }),
+            Trap::LateMark => self.freeze(Self::promote),
             Trap::Vandal | Trap::NewCopy | Trap::Loss(_) => {}
         }
         Some(trap)
@@ -123,6 +139,11 @@ impl Site {
         }
     }
 
+    /// Writes a key of the copy that the source never has.
+    pub(super) fn write_as_client(&mut self) -> Outcome {
+        self.ask(put(Item::new(COPY, "of a client"), "value"))
+    }
+
     fn promote(&mut self) {
         let asked =
             Promotion { copy: COPY.into(), wait_ms: 0, is_forced: true, planted: self.settings.planted };
@@ -152,7 +173,7 @@ impl Site {
 
 fn is_bait(trap: Trap, call: &Call) -> bool {
     let (Call::Get { item } | Call::Put { item, .. } | Call::Delete { item, .. }) = call else {
-        return false;
+        return trap == Trap::LateMark;
     };
     let order =
         if let Some(Action::Mirror { order, .. }) = action_of(call) { Order::decode(order) } else { None };

@@ -113,6 +113,7 @@ impl Phase {
                 reason @ (Rejection::UnknownKeyspace
                 | Rejection::KeyspaceFull
                 | Rejection::Sealed
+                | Rejection::ReadOnly
                 | Rejection::MajorityLost),
             ) => {
                 self.fail(reason);

@@ -31,6 +31,8 @@ impl Reason {
     pub const WRONG_KIND: Self = Self::BadQuorum { n: u8::MAX - 1 };
     /// In a strong `sync` keyspace: most copies of the key were lost, and no operator has accepted that yet.
     pub const MAJORITY_LOST: Self = Self::Unreadable { copies: u8::MAX - 2 };
+    /// The keyspace is a mirror's copy, which takes no writes of clients until it is promoted.
+    pub const READ_ONLY: Self = Self::BadQuorum { n: u8::MAX - 2 };
     /// The user is over its limit of requests or bytes a second at this node.
     pub const OVER_LIMIT: Self = Self::Unreadable { copies: u8::MAX };
     /// The keyspace has reached its size cap.
@@ -71,7 +73,7 @@ reasons! {
     Changed => CHANGED, WrongClock => WRONG_CLOCK, NotStrong => NOT_STRONG, BadCommand => BAD_COMMAND, Held => HELD,
     Contended => CONTENDED, Sealed => SEALED, TransactionTooLarge => TRANSACTION_TOO_LARGE, ReservedKey => RESERVED_KEY,
     WrongKind => WRONG_KIND, OverLimit => OVER_LIMIT, KeyspaceFull => KEYSPACE_FULL, MajorityLost => MAJORITY_LOST,
-    OutOfMemory => OUT_OF_MEMORY
+    OutOfMemory => OUT_OF_MEMORY, ReadOnly => READ_ONLY
 }
 
 impl Field for Rejection {

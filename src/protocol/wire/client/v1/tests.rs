@@ -75,6 +75,7 @@ fn a_later_refusal_travels_as_the_reason_that_released_clients_know() {
         (Rejection::Held, Reason::TooManySiblings { max: 65535 }),
         (Rejection::WrongClock, Reason::HistoryFull { max: 0 }),
         (Rejection::NotStrong, Reason::BadQuorum { n: 0 }),
+        (Rejection::ReadOnly, Reason::BadQuorum { n: 253 }),
         (Rejection::WrongKind, Reason::BadQuorum { n: 254 }),
         (Rejection::BadCommand, Reason::BadQuorum { n: 255 }),
         (Rejection::Contended, Reason::Unreadable { copies: 0 }),

@@ -17,6 +17,7 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::wire::client::{Action, Rejection};
 use gtstore_protocol::wire::peer::{Step, StepReply};
 use gtstore_values::register::Rules;
+use gtstore_values::scripts::is_script_key;
 
 /// Reasons to check jobs closely, apart from the keyspaces' limits in the table.
 #[derive(Debug, Default)]
@@ -33,6 +34,10 @@ impl Strong {
     pub fn vet(&mut self, id: JobId, rules: &Rules, env: &mut Env) -> Option<Rules> {
         if self.jobs.get(id).is_some_and(|job| env.refuses(job.shard) && job.is_asked_for()) {
             self.jobs.remove(id)?.refuse(Rejection::MajorityLost, &mut self.stepped, env);
+            return None;
+        }
+        if self.jobs.get(id).is_some_and(|job| env.is_copy(job.shard.0) && job.writes_for_client()) {
+            self.jobs.remove(id)?.refuse(Rejection::ReadOnly, &mut self.stepped, env);
             return None;
         }
         let Cautions { has_draining, has_large } = self.cautions;
@@ -160,6 +165,13 @@ impl Job {
             Work::Step(call) => matches!(call.step, Step::Whole { .. } | Step::Lock { .. } | Step::Peek(_)),
             Work::Rewrite(_) | Work::Reclaim(..) => false,
         }
+    }
+
+    /// Whether the job may change a key, and is not a mirror's. Storing a script does not count, since mirrors leave
+    /// scripts alone, and read-only scripts are stored too.
+    fn writes_for_client(&self) -> bool {
+        let is_write = |action: &Action| !action.is_read() && !matches!(action, Action::Mirror { .. });
+        self.has_action(is_write) && !is_script_key(&self.key)
     }
 
     /// How soon the job begins to wait for compaction on a nearly full disk. A call's retry waits late, because its
