@@ -79,7 +79,7 @@ services:
 
   social:
     <<: *container
-    command: gtstore-social --listen 0.0.0.0:3000 --seed
+    command: gtstore-social --listen 0.0.0.0:3000 --open --seed
     environment:
       # With a node in the list, it also starts while that manager is down.
       GTSTORE_MANAGER: manager.localhost:${GTSTORE_PORT_PREFIX-}7400,node1.localhost:${GTSTORE_PORT_PREFIX-}7401

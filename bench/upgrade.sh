@@ -68,7 +68,7 @@ start() {
       --transfer-bytes-per-second 64KiB) ;;
   esac
   command+=(--listen "$ip:${port[$name]}" --http off --data-dir "$dir/$name" "${@:3}")
-  [ "$mode" = open ] || command+=(--tls "$dir/tls-$name")
+  if [ "$mode" = open ]; then command+=(--open); else command+=(--tls "$dir/tls-$name"); fi
   if [ -n "$containers" ]; then
     command=(docker run --rm --label "$containers" --network "$containers" --network-alias "$(host "$name")"
       --no-healthcheck --read-only --user "$(id -u)" --volume "$dir:$dir" --env GTSTORE_INVITATION

@@ -71,7 +71,7 @@ class GTStore(Store):
         self.durability = durability
         self.version = output(str(PROGRAMS / "gtstore-storage"), "--version").split()[1]
         self.returned_by: dict[Process, int] = {}
-        words = ["--listen", self.MANAGER, "--http", "off", "--data-dir", str(directory / "manager")]
+        words = ["--listen", self.MANAGER, "--open", "--http", "off", "--data-dir", str(directory / "manager")]
         self.manager = Process(directory / "manager.log", str(PROGRAMS / "gtstore-manager"), *words)
         for host in self.hosts:
             self.start(host)
@@ -83,7 +83,7 @@ class GTStore(Store):
             *(*host.prefix, str(PROGRAMS / "gtstore-storage"), "--manager", self.MANAGER),
             *("--listen", f"{host.address}:7401", "--http", f"{host.address}:{self.HTTP_PORT}"),
             *("--redis", f"{host.address}:{PORT}", "--redis-durability", self.durability),
-            *("--data-dir", str(self.directory / host.name)),
+            *("--open", "--data-dir", str(self.directory / host.name)),
         )
 
     def is_well(self) -> bool:

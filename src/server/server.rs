@@ -16,7 +16,7 @@ use super::process;
 use super::settings::{Configured, Reloads, TlsSettings, Values, stray_variables, table};
 use super::signals::StopSignals;
 use crate::console::CANNOT_LISTEN;
-use gtstore_access::{self as access, AccessList};
+use gtstore_access::{self as access, AccessList, Exposure};
 use gtstore_engine::DiskRequest;
 use gtstore_net::clock::{self, Clock};
 use gtstore_net::platform::Platform;
@@ -62,6 +62,7 @@ pub(super) struct Server {
     pub(super) is_ended: bool,
     /// The thread that reads the audit; `None` if this server keeps no audit.
     pub(super) audit_reader: Option<AuditReader>,
+    exposure: Exposure,
     list_file: ListFile,
     renewal: Renewal,
     log: LogThread<Files>,
@@ -82,6 +83,7 @@ impl Server {
         (files, list_file): (Files, ListFile),
         (web, redis): (Option<Web>, Option<redis::Port>),
         (managers, budget): (Vec<String>, Budget),
+        exposure: Exposure,
         reloads: &Reloads<S>,
     ) -> Result<Self, String> {
         let (ports, service) = Ports::start(&net, files.path(), S::SERVER, web, redis)?;
@@ -102,6 +104,7 @@ impl Server {
             ports,
             history,
             activity: Activity::default(),
+            exposure,
             list_file,
             now,
             events: VecDeque::new(),
@@ -165,9 +168,15 @@ impl Server {
     }
 
     /// Puts an access list in force: at the start, and after each change.
-    pub(super) fn set_list(&mut self, list: &Arc<AccessList>, is_exposed: bool) {
+    ///
+    /// # Errors
+    /// The list would open this server to other machines, so the server must stop.
+    pub(super) fn set_list(&mut self, list: &Arc<AccessList>) -> Result<(), String> {
+        self.exposure.check(list)?;
+        let is_exposed = self.exposure.is_exposed(list.mode);
         self.call(|service, cx| service.set_list(cx, Arc::clone(list), is_exposed));
         self.renewal.hear(&mut self.net, list);
+        Ok(())
     }
 
     /// Executes an output of the access-control state machine. `list` is its current access list. A closed connection
@@ -176,13 +185,12 @@ impl Server {
         &mut self,
         output: access::Output,
         list: &Arc<AccessList>,
-        is_exposed: bool,
-    ) {
+    ) -> Result<(), String> {
         use access::Output;
         let net = &mut self.net;
         match output {
             Output::Store(list) => self.list_file.store(list),
-            Output::InForce => self.set_list(list, is_exposed),
+            Output::InForce => self.set_list(list)?,
             Output::Manager { conn, message } => drop(net.send(conn, RequestId(0), &message)),
             Output::Node { conn, message } => drop(net.send(conn, RequestId(0), &message)),
             Output::Applicant { conn, request, message } => drop(net.send(conn, request, &message)),
@@ -192,6 +200,7 @@ impl Server {
             }
             Output::Audit(entry) => audit::record(entry),
         }
+        Ok(())
     }
 
     /// Applies reloaded host names: those that the certificate should contain, and those that HTTP accepts as `Host`.

@@ -51,8 +51,9 @@ fn the_printed_settings_name_their_sources_and_nothing_is_started() {
     std::fs::write(dir.path().join("m.toml"), "# the manager\nrep = 5\nsectors = 8").unwrap();
     let mut command = Command::new(MANAGER);
     command.current_dir(&dir).env_clear().env("GTSTORE_MANAGER_SECTORS", "16");
-    let all =
-        printed(command.args(["--config", "m.toml", "--host", "db1", "--print-config"]).output().unwrap());
+    let all = printed(
+        command.args(["--config", "m.toml", "--host", "db1", "--open", "--print-config"]).output().unwrap(),
+    );
     let lines: Vec<String> =
         all.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
     for line in [

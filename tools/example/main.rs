@@ -50,6 +50,7 @@ fn main() -> ExitCode {
     options
         .optopt("m", "manager", "the cluster; default: GTSTORE_MANAGER, or 127.0.0.1:7400", "HOST[:PORT],...")
         .optopt("", "listen", "where to serve; default: 127.0.0.1:3000", "HOST:PORT")
+        .optflag("", "open", "allow a --listen beyond loopback, where other machines can act as any user")
         .optmulti("", "http-host", "a name that browsers may use, besides localhost and IP addresses", "NAME")
         .optflag("", "seed", "add sample users and posts if there never was a user")
         .optopt(
@@ -89,6 +90,11 @@ fn run(args: &getopts::Matches) -> Result<(), Box<dyn std::error::Error>> {
     let cannot_listen = |error| format!("cannot listen on {listen}: {error}; choose HOST:PORT with --listen");
     let addr = listen.to_socket_addrs().map_err(cannot_listen)?.find(|addr| addr.port() != 0);
     let addr = addr.ok_or("--listen needs a port other than 0")?;
+    if !addr.ip().to_canonical().is_loopback() && !args.opt_present("open") {
+        return Err(
+            format!("other machines could act as any user at {addr}; if that is meant, give --open").into()
+        );
+    }
 
     let manager = args.opt_str("manager").or_else(|| variable("GTSTORE_MANAGER"));
     let (manager, credentials) = (manager.as_deref().unwrap_or("127.0.0.1:7400"), credentials(args)?);

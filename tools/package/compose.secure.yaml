@@ -20,6 +20,7 @@ x-secure-node: &node
   environment:
     GTSTORE_NODE_DATA_DIR: /data/secure/node
     GTSTORE_NODE_TLS: /data/secure/tls
+    GTSTORE_NODE_OPEN: "false"
     GTSTORE_NODE_INVITATION_FILE: /invitation/nodes
   volumes: ["invitation:/invitation:ro"]
 
@@ -54,6 +55,7 @@ services:
     environment: &manager
       GTSTORE_MANAGER_DATA_DIR: /data/secure/manager
       GTSTORE_MANAGER_TLS: /data/secure/tls
+      GTSTORE_MANAGER_OPEN: "false"
       # For `docker compose exec manager gtstore ...`.
       GTSTORE_TLS: /data/secure/tls/admin
 

@@ -375,7 +375,7 @@ is new, it may read and write all keys, and run scripts. Then the command does '
 so passwords and data may cross the network unencrypted. With --require-tls it does 'close'.
 
 'open' goes back to mixed, after a question that -y, --yes answers. Servers may then start
-without --tls.
+with --open in place of --tls.
 
 'audit' records every read and write in exactly these keyspaces, in DATA_DIR/audit of the node
 that is asked. All but 'status' need the role admin.

@@ -499,8 +499,8 @@ reads and writes need none.
 With 1, 3 or 5 addresses, makes those the managers while the cluster serves. Managers and nodes
 must reach them at these addresses. Start each new one first, with an empty directory:
 
-    gtstore-manager --host db2 --join db1
-    gtstore-manager --host db3 --join db1
+    gtstore-manager --host db2 --tls tls --join db1
+    gtstore-manager --host db3 --tls tls --join db1
     gtstore cluster managers db1 db2 db3
 
 Nothing changes unless all of them answer. When the command returns, former managers may be

@@ -8,7 +8,7 @@
 //! | [`registry`], [`copy`], [`sync`] | the manager's list, a node's copy, and the messages between them |
 //! | `io` | the inputs and outputs of both |
 //! | [`file`](mod@file) | the list on a disk, and which list a server starts with |
-//! | `asked`, `exposure` | the requests that every server answers; the warning about an open port |
+//! | `asked`, `exposure` | the requests that every server answers; the guard against an open port |
 //! | [`certs`] | the record of certificates and invitations |
 //! | `need`, [`caller`], `meter` | the guard: what a request needs, whether its caller has it, and its limits |
 //! | `gate` | from a certificate or a login to a caller |

@@ -71,7 +71,7 @@ struct Settings {
     evicts_single_copies: bool,
     http: web::Settings,
     tls: crate::settings::TlsSettings,
-    is_open_meant: bool,
+    exposure: Exposure,
 }
 
 impl Configured for Settings {
@@ -106,9 +106,9 @@ impl Configured for Settings {
             min_nodes,
             evict_after_ms: values.ms(&table::EVICT_AFTER),
             evicts_single_copies,
+            exposure: settings::exposure(values, [listen].into_iter().chain(http.addr(listen.port())))?,
             http,
             tls: crate::settings::TlsSettings::of(values, tls::Dates::Caller, hosts)?,
-            is_open_meant: values.flag(&table::OPEN),
         })
     }
 
@@ -177,11 +177,10 @@ fn run(settings: &Settings, reloads: &Reloads<Settings>) -> Result<(), String> {
     let hosts = Hosts::new(settings.http.names.clone());
     let web = Web::start(&settings.http, &mut net, (Settings::SERVER, addr), vec![addr.to_string()], hosts)?;
     let http = web.as_ref().map(|web| web.bound);
-    let ports = [addr].into_iter().chain(http);
     let list_file = ListFile::new(&settings.data_dir, net.waker());
     let setup = Setup {
         author: random_id()? as u64,
-        exposure: Exposure::new(settings.is_open_meant, ports),
+        exposure: settings.exposure,
         reach: settings.reach(addr),
         has_tls: net.tls().is_some(),
     };
@@ -205,15 +204,21 @@ fn run(settings: &Settings, reloads: &Reloads<Settings>) -> Result<(), String> {
     net.set_identity(identity);
     let managers = vec![reached_at(addr).to_string()];
     net.allow_redis_clients(0);
-    let mut server =
-        Server::start(net, (files, list_file), (web, None), (managers, Budget::default()), reloads)?;
+    let mut server = Server::start(
+        net,
+        (files, list_file),
+        (web, None),
+        (managers, Budget::default()),
+        settings.exposure,
+        reloads,
+    )?;
+    server.set_list(group_member.access_list())?;
     match identity.cluster_id {
         ClusterId(0) => announce(&format_args!("{NAME}: candidate listening on {addr}")),
         cluster => announce(&format_args!("{NAME}: cluster {cluster} listening on {addr}")),
     }
     server.history.addr = own_addr;
     notify::started_when_voting(http.map(reached_at))?;
-    server.set_list(group_member.access_list(), group_member.is_exposed());
     server.run(&mut Process { group_member, identity, peers: Peers::default() }, reloads, Vec::new())?;
     server.finish()
 }
@@ -369,13 +374,7 @@ impl Process {
                 server.reply(self.group_member.table(), conn, request, &message);
             }
             Output::Node { conn, message } => drop(server.net.send(conn, RequestId(0), &message)),
-            Output::Access(output) => {
-                server.carry_out_access(
-                    output,
-                    self.group_member.access_list(),
-                    self.group_member.is_exposed(),
-                );
-            }
+            Output::Access(output) => server.carry_out_access(output, self.group_member.access_list())?,
             Output::Disk(request) => server.submit(request)?,
             Output::Stopped => server.is_ended = true,
         }

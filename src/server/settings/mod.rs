@@ -38,7 +38,7 @@ pub use serve::{SERVED_VARIABLE, ServeSettings};
 pub use strays::stray_variables;
 pub(super) use {
     addr::Addr,
-    ports::{Port, listen},
+    ports::{Port, exposure, listen},
     reload::{Reloads, in_force},
     values::Values,
 };
@@ -174,7 +174,10 @@ const NODE_SUMMARY: &str = "stores keys as one node of a GTStore cluster.";
 const NODE_EXAMPLES: &[(&str, &str)] = &[
     ("gtstore-storage", "a node on 127.0.0.1:7401, of the manager on 127.0.0.1:7400"),
     ("gtstore-storage --listen 127.0.0.1:0 --data-dir /tmp/n2", "one more, on a free port"),
-    ("gtstore-storage --manager db1 --host db2 --zone rack-1", "one of a cluster over several machines"),
+    (
+        "gtstore-storage --manager db1 --host db2 --open",
+        "one of a cluster without logins, on a trusted network",
+    ),
     (
         "GTSTORE_INVITATION=$(gtstore certs invite node n1) gtstore-storage --tls tls-n1",
         "one of a secure cluster; it gets its certificate at its first start",

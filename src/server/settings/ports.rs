@@ -8,6 +8,7 @@ use super::addr::{Addr, ip_of};
 use super::row::{Setting, Value};
 use super::{Server, Values, table};
 use crate::args::MANAGER_PORT;
+use gtstore_access::{AccessList, Exposure};
 use gtstore_protocol::limits::NODE_PORT;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
@@ -81,6 +82,21 @@ pub(crate) fn listen(values: &Values) -> Result<SocketAddr, String> {
         return addr.resolve(&table::LISTEN, port);
     }
     Ok(SocketAddr::new(interface(values.text(&table::HOST).as_deref()), port))
+}
+
+/// The exposure of a server that will listen on `addrs`.
+///
+/// # Errors
+/// The server may not listen there without `--tls`. With `--tls`, only its access list can tell.
+pub(crate) fn exposure(
+    values: &Values,
+    addrs: impl IntoIterator<Item = SocketAddr>,
+) -> Result<Exposure, String> {
+    let exposure = Exposure::new(values.flag(&table::OPEN), addrs);
+    if values.path(&table::TLS).is_none() {
+        exposure.check(&AccessList::open())?;
+    }
+    Ok(exposure)
 }
 
 /// The interface on which a server listens that others reach as `host`.

@@ -100,7 +100,8 @@ table! {
          client's may")
         .usually(Usual::Word(USUAL_MEMBER_NAME)).by_hand();
     OPEN = both("open", Switch,
-        "do not warn that other machines can use this server without a login")
+        "let other machines use this server without a login. Otherwise a server that listens beyond loopback starts \
+         only in a secure cluster")
         .by_hand();
 
     MANAGERS = manager("managers", List("HOST[:PORT],...", addr_list),

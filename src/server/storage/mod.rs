@@ -31,7 +31,7 @@ use budget::Meter;
 use first::{Taken, look_for_first};
 use gtstore_access::copy::NodeCopy;
 use gtstore_access::sync::ToNode;
-use gtstore_access::{self as access, Exposure, NodeInput};
+use gtstore_access::{self as access, NodeInput};
 use gtstore_engine::DiskRequest;
 use gtstore_node::Node;
 use gtstore_node::identity::Identity;
@@ -118,10 +118,11 @@ fn run_once(
     let (http, redis_bound, sentinel) = (web.as_ref().map(|web| web.bound), redis.bound, redis.sentinel);
     settings.stay_at(bound, http, &redis);
     let mut files = if taken.is_some() { open_again(&dir)? } else { Files::open(&dir)? };
-    let listening = [Some(bound), http, redis_bound, sentinel].into_iter().flatten();
-    let exposure = Exposure::new(settings.is_open_meant, listening);
+    let exposure = settings.exposure;
     let list_file = ListFile::new(&dir, net.waker());
     let access = NodeCopy::open(list_file.read()?, net.tls().is_some(), exposure, Default::default())?;
+    // The server checks this again, but only after a recovery that may take long.
+    exposure.check(access.list())?;
     let first = match taken {
         None => look_for_first(&dir, &addr, net.tls())?,
         Some(taken) => taken.check(&dir).map(|()| Some(taken.first))?,
@@ -143,7 +144,8 @@ fn run_once(
     let readers = Readers::start(&files, &net.waker())
         .map_err(|error| format!("cannot start the threads that read: {error}"))?;
     let (shared, ports) = (files.share(), (web, Some(redis.port)));
-    let mut server = Server::start(net, (files, list_file), ports, (seeds.clone(), node.budget()), reloads)?;
+    let mut server =
+        Server::start(net, (files, list_file), ports, (seeds.clone(), node.budget()), exposure, reloads)?;
     // Scripts take the first line that ends in an address for the node's address. Other scripts wait for that line and
     // then look for the Redis port, so all lines go out in one write, and that of the Redis port is the last.
     let line =
@@ -165,7 +167,7 @@ fn run_once(
         outputs: Vec::new(),
         taken: None,
     };
-    server.set_list(&process.node.admitting_list(), process.node.is_exposed());
+    server.set_list(&process.node.admitting_list())?;
     server.ports.checkers.iter().for_each(|checkers| checkers.set_budget(process.node.budget()));
     process.introduce(&mut server);
     notify::started_when_ready(http)?;
@@ -497,7 +499,7 @@ impl Process<'_> {
             }
             Output::ManagerIsSilent => self.inputs.extend(links.leave_manager(net, now)),
             Output::Access(output) => {
-                server.carry_out_access(output.clone(), &self.node.admitting_list(), self.node.is_exposed());
+                server.carry_out_access(output.clone(), &self.node.admitting_list())?;
                 if *output == access::Output::InForce {
                     self.introduce(server);
                 }

@@ -10,6 +10,7 @@ use crate::limits::{GARBAGE_SEGMENTS, LEFTOVERS_EVERY_MS};
 use crate::memory::MemorySettings;
 use crate::ports::web;
 use crate::settings::{self, Addr, Configured, Server, Setting, Values, table};
+use gtstore_access::Exposure;
 use gtstore_access::certs::Invitation;
 use gtstore_net::{random, tls};
 use gtstore_node as node;
@@ -37,7 +38,7 @@ pub(super) struct Settings {
     pub(super) disk: DiskOptions,
     pub(super) tls: crate::settings::TlsSettings,
     invitation: Option<Invitation>,
-    pub(super) is_open_meant: bool,
+    pub(super) exposure: Exposure,
     pub(super) http: web::Settings,
     pub(super) redis: redis::Settings,
 }
@@ -70,13 +71,18 @@ impl Configured for Settings {
             disk: DiskOptions::of(values)?,
             tls: crate::settings::TlsSettings::of(values, tls::Dates::Handshake, Vec::new())?,
             invitation: None,
-            is_open_meant: values.flag(&table::OPEN),
+            exposure: Exposure::default(),
             http: web::Settings::of(values, listen)?,
             redis: redis::Settings::of(values, listen)?,
         };
         let is_invited = values.is_given(&table::INVITATION) || values.is_given(&table::INVITATION_FILE);
         if is_invited && settings.tls.dir.is_none() && settings.inspection.is_none() {
             return Err("an invitation needs --tls DIR: the directory for this node's certificate".to_owned());
+        }
+        if settings.inspection.is_none() {
+            let (port, Self { http, redis, .. }) = (listen.port(), &settings);
+            let addrs = [Some(listen), http.addr(port), redis.addr(port), redis.sentinel_addr(port)];
+            settings.exposure = settings::exposure(values, addrs.into_iter().flatten())?;
         }
         let native = vec![settings.advertised_to_clients(listen), settings.advertised(listen)];
         settings.tls.hosts =
@@ -306,10 +312,10 @@ mod tests {
                 "127.0.0.1:7401 127.0.0.1:8401 - localhost:7401 localhost:7401 -",
             ),
         ] {
-            assert_eq!(addrs(args), expected, "{args}");
+            assert_eq!(addrs(&format!("{args} --open")), expected, "{args}");
         }
         assert_eq!(
-            settings("--host db2 --advertise in --http-host web").unwrap().tls.hosts,
+            settings("--host db2 --open --advertise in --http-host web").unwrap().tls.hosts,
             ["in", "db2", "web"]
         );
     }
@@ -318,6 +324,16 @@ mod tests {
     fn without_a_host_http_and_redis_stay_on_loopback() {
         let expected = "0.0.0.0:7401 127.0.0.1:8401 127.0.0.1:7379 db2:7401 db2:7401 127.0.0.1:7379";
         assert_eq!(addrs("--tls tls --listen 0.0.0.0 --advertise db2"), expected);
+    }
+
+    #[test]
+    fn each_port_beyond_loopback_needs_tls_or_open() {
+        for args in ["--host db2", "--listen 10.0.0.1", "--http 0.0.0.0", "--redis [::]:1"] {
+            assert!(settings(args).is_err_and(|why| why.contains("without a login")), "{args}");
+            for remedy in ["--open", "--tls tls", "--check dir"] {
+                assert!(settings(&format!("{args} {remedy}")).is_ok(), "{args} {remedy}");
+            }
+        }
     }
 
     #[test]

@@ -24,7 +24,7 @@ pub struct Cluster {
 /// Starts a server on a host, with a directory of its own.
 fn serve(network: &Network, host: usize, program: &str, dir: &Path, args: &[&str]) -> Process {
     let (listen, dir) = (server(host), dir.join(host.to_string()).to_string_lossy().into_owned());
-    let common = ["--listen", &listen, "--data-dir", &dir, "--http", "off"];
+    let common = ["--listen", &listen, "--data-dir", &dir, "--http", "off", "--open"];
     network.start(host, program, &[&common, args].concat())
 }
 

@@ -9,7 +9,11 @@ fn a_dead_manager_is_named_by_its_host_though_the_node_beside_it_dials_loopback(
     let (dir, host) = (tempfile::tempdir().unwrap(), addr(0));
     let start = |program, name: &str, args: &[&str]| {
         let data = dir.path().join(name);
-        network.start(0, program, &[&["--host", &host, "--data-dir", data.to_str().unwrap()], args].concat())
+        network.start(
+            0,
+            program,
+            &[&["--host", &host, "--open", "--data-dir", data.to_str().unwrap()], args].concat(),
+        )
     };
     let manager = start(MANAGER, "manager", &["--rep", "1"]);
     manager.said.after("listening on ");
@@ -34,7 +38,7 @@ fn a_manager_on_loopback_is_found_on_its_own_host_through_the_nodes_outer_addres
     let data = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
     let manager = network.start(0, MANAGER, &["--rep", "1", "--data-dir", &data("manager")]);
     manager.said.after("listening on ");
-    let node = network.start(0, STORAGE, &["--host", &host, "--data-dir", &data("node")]);
+    let node = network.start(0, STORAGE, &["--host", &host, "--open", "--data-dir", &data("node")]);
     node.said.after(" ready on ");
     manager.signal("KILL");
 

@@ -40,6 +40,7 @@ export function startCommand(firstZone) {
       `gtstore-storage --manual --manager ${quoted(managerAddrs())}`,
       isLocal ? `--listen 127.0.0.1:${port}` : `--host ${quoted(host.value.trim() || "auto")}`,
       hasTls && `--tls tls-${isLocal ? port : "node"}`,
+      !isLocal && known.about?.mode !== "closed" && "--open",
       zone.value.trim() && `--zone ${quoted(zone.value.trim())}`,
     ];
     hostField.hidden = isLocal;
