@@ -102,7 +102,8 @@ Prints the audit of all managers and nodes, merged by the servers' clocks. It ne
 admin. Only servers with --tls keep an audit. Without a TRAIL, all of these are read:
 
   changes    users, tokens, certificates and the mode
-  cluster    keyspaces, members, upgrades, repairs, backups, erasures and injected faults
+  cluster    keyspaces, flushes, deleted prefixes, erasures, members, upgrades, repairs,
+             backups and injected faults
   refusals   refused handshakes, logins and requests
   keys       reads and writes in the keyspaces of 'gtstore security audit'
 

@@ -135,6 +135,14 @@ impl Caller {
         Ok(())
     }
 
+    /// Decides on the deletion of all keys with a prefix before any is deleted, and audits it either way.
+    pub fn permit_deletion(&self, keyspace: &str, prefix: &[u8]) -> Result<(), Refusal> {
+        let keys = Keys::Prefix(keyspace, prefix);
+        self.require("delete", &[Need::Write(keys), Need::Read(keys)])?;
+        self.changed_cluster("delete prefix", keys);
+        Ok(())
+    }
+
     /// Like [`permit_observing`](Self::permit_observing), for an answer that leaves the keys out instead of failing.
     #[must_use]
     pub fn may_observe(&self, action: &'static str) -> bool {

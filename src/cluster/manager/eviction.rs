@@ -12,6 +12,8 @@
 
 use super::Manager;
 use super::absence::may_hold_sectors;
+use super::io::Output;
+use gtstore_access::audit::Entry;
 use gtstore_protocol::limits::members::REPORT_MS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::change::give_up;
@@ -90,8 +92,8 @@ impl Manager {
         Some(first.after_ms(self.evict_after_ms?).max(self.silences.not_before))
     }
 
-    /// Evicts one member that has been silent for too long, if that is safe.
-    pub(super) fn evict(&mut self, now: Now, next: &mut Table) {
+    /// Evicts one member that has been silent for too long, if that is safe. The audit's entry goes to `when_durable`.
+    pub(super) fn evict(&mut self, now: Now, next: &mut Table, when_durable: &mut Vec<Output>) {
         if self.evict_at().is_none_or(|at| at > now.mono) {
             return;
         }
@@ -115,6 +117,9 @@ impl Manager {
         }
         log::warn!("node {node} has been away for too long: its sectors are rebuilt on other nodes");
         *next = without;
+        let entry =
+            Entry::changed_cluster("cluster").detail(format_args!("evict node {node}, after --evict-after"));
+        when_durable.push(Output::Access(gtstore_access::Output::Audit(entry)));
         // Plan in a later table: a slot's move cannot be cancelled and restarted in the same epoch.
         self.plan_soon(now.mono);
     }

@@ -407,7 +407,7 @@ impl Manager {
         let done = self.carry_out(now, &mut next);
         self.grant_leaves(now, &mut next, &mut replies);
         self.tend_joins(now.mono, &mut next);
-        self.evict(now, &mut next);
+        self.evict(now, &mut next, &mut replies);
         self.record_evictions(&mut next);
         self.end_resize(now.mono, &mut next);
         self.plan_when_due(now, &mut next);

@@ -144,10 +144,9 @@ pub(super) fn permit_erasure(caller: &Caller, keyspace: &str, erasure: &Erasure)
     Ok(())
 }
 
-/// Checks the rights to a whole prefix before any of its keys is deleted. Each delete is checked and audited too.
+/// Checks and audits the deletion of a prefix.
 pub(super) fn permit_deletion(caller: &Caller, keyspace: &str, prefix: &[u8]) -> Result<(), Response> {
-    let keys = Keys::Prefix(keyspace, prefix);
-    caller.require("delete", &[Need::Write(keys), Need::Read(keys)]).map_err(|why| refused(&why))
+    caller.permit_deletion(keyspace, prefix).map_err(|why| refused(&why))
 }
 
 /// Checks and audits an operator's request.

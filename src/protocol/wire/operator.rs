@@ -79,7 +79,7 @@ pub struct Release {
 pub enum Trail {
     /// Changes of users, tokens and certificates, and of whether the cluster requires logins.
     Changes,
-    /// Changes of keyspaces and of the membership, repairs, and injected faults.
+    /// Changes of keyspaces and of the membership, deletions of many keys, repairs, and injected faults.
     Cluster,
     /// Connections, logins and requests that were refused.
     Refusals,

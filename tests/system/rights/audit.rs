@@ -85,3 +85,27 @@ fn repeats_hide_no_key_a_wrong_method_is_no_change_and_a_database_that_appears_i
     };
     assert_eq!(["keys", "cluster", "changes"].map(lines), [257, 1, 0]);
 }
+
+#[test]
+fn every_way_to_delete_many_keys_leaves_a_line_with_its_user_and_address() {
+    let mut closed = Closed::new();
+    let token = closed.user("ann", &["read *", "write *"]);
+    let mut redis = closed.redis(&token);
+    assert_eq!([redis.ask("MULTI"), redis.ask("SET a:1 x")], ["OK", "QUEUED"]);
+    assert!(redis.ask("FLUSHALL").starts_with("-ERR"), "this one destroys nothing");
+    assert_eq!(["DISCARD", "FLUSHDB", "FLUSHALL", "SET a:1 x"].map(|command| redis.ask(command)), ["OK"; 4]);
+    let mut http = closed.web();
+    assert_eq!(http.ask("DELETE", "/v1/keys?keyspace=KEYSPACE&prefix=b:", &bearer(&token), b"").status, 200);
+
+    let node = &closed.cluster.nodes[0];
+    for (line, expected) in [
+        (node.audited("cluster", "flushdb"), "ann; redis; flushdb; KEYSPACE/*"),
+        (node.audited("cluster", "flushall"), "ann; redis; flushall; all numbered Redis databases"),
+        (node.audited("cluster", "KEYSPACE/b:"), "ann; http; delete prefix; KEYSPACE/b:*"),
+    ] {
+        assert_eq!(words(&line), expected);
+        assert!(line["from"].as_str().unwrap().starts_with("127."), "{line}");
+    }
+    let lines = std::fs::read_to_string(node.dir.join("audit/cluster.jsonl")).unwrap();
+    assert_eq!(lines.matches("flushall").count(), 1, "{lines}");
+}

@@ -106,6 +106,7 @@ fn require(caller: &Caller, keyspace: &str, plan: &Plan) -> Result<(), Refusal> 
 fn audit(caller: &Caller, keyspace: &str, plan: &Plan) {
     for call in plan.calls() {
         session::audit(caller, keyspace, call);
+        session::audit_flush(caller, keyspace, call);
         if call.spec.flags.has(Flags::SCRIPT) {
             session::audit_script(caller, keyspace, call);
         }

@@ -11,7 +11,7 @@ use gtstore_access::{Caller, Keys, Need, Refusal, Role};
 use gtstore_protocol::wire::hello::Login;
 use gtstore_values::call::Call;
 use gtstore_values::reply::{Fate, Reply};
-use gtstore_values::table::{Flags, Own, Right};
+use gtstore_values::table::{Class, Database as Whole, Flags, Own, Right};
 
 /// Whether a command may run. This check is not audited.
 pub(super) fn allows(caller: Option<&Caller>, database: &Database, call: &Call) -> bool {
@@ -58,6 +58,15 @@ pub(crate) fn audit(caller: &Caller, keyspace: &str, call: &Call) {
     call.with_needs(keyspace, |needs| caller.note(call.spec.name, needs));
     if call.spec.right == Right::Role(Role::Cluster) && !call.spec.flags.has(Flags::OBSERVES) {
         caller.changed_cluster("redis", call.spec.name.replace('|', " "));
+    }
+}
+
+/// Audits a command if it empties databases. Call it only outside a MULTI, which refuses such commands.
+pub(crate) fn audit_flush(caller: &Caller, keyspace: &str, call: &Call) {
+    if matches!(call.spec.class, Class::Database(Whole::Flush)) {
+        caller.changed_cluster(call.spec.name, Keys::Prefix(keyspace, b""));
+    } else if matches!(call.spec.class, Class::Database(Whole::FlushAll)) {
+        caller.changed_cluster(call.spec.name, "all numbered Redis databases");
     }
 }
 

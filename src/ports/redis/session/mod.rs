@@ -64,7 +64,7 @@ mod timing;
 mod tracking;
 mod trickle;
 
-pub(crate) use access::{audit, audit_script, with_needs};
+pub(crate) use access::{audit, audit_flush, audit_script, with_needs};
 pub use activity::Metrics;
 pub use host::{Host, Options, Order, SentinelOptions};
 pub(super) use timing::command_in_words;

@@ -66,6 +66,9 @@ pub(super) fn begin(cx: &mut Context<'_>, call: &Call) {
     cx.shared.activity.begin(cx.now, (&cx.session.choices.database, cx.session.peer), call);
     if let Some(caller) = &cx.session.caller {
         access::audit(caller, cx.session.next_database().keyspace(), call);
+        if cx.session.multi.is_none() {
+            access::audit_flush(caller, cx.session.choices.database.keyspace(), call);
+        }
         caller.charge(cx.now.mono, call.keys().count().max(1), call.args.iter().map(Bytes::len).sum());
     }
 }

@@ -14,6 +14,8 @@ export class Refusal extends Error {
     super(text.replace(/\.$/, ""));
     this.status = status;
     this.code = code;
+    /** The JSON of the response, if there was one. @type {any} */
+    this.problem = null;
   }
 }
 
@@ -77,6 +79,7 @@ export async function ask(method, path, options) {
   }
   if (response.ok) return answer;
   const refusal = new Refusal(response.status, answer.detail || response.statusText, answer.code);
+  refusal.problem = answer;
   if ((response.status === 401 || answer.code === "tls_needed") && sentWith === login) endLogin(refusal);
   throw refusal;
 }

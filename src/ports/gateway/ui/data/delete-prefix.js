@@ -1,19 +1,21 @@
 // Deletes the keys of a prefix, after it has counted them.
 
+import { ask, Refusal, refusalOf } from "../core/api.js";
 import { count, counted, quoted } from "../core/format.js";
-import { keyArgument } from "../core/keys.js";
+import { keyArgument, queryOf } from "../core/keys.js";
 import { confirmAction } from "../parts/confirm.js";
 import { notice } from "../parts/widgets.js";
-import { everyKey, pathOf, runBatch, shown, toField } from "./listing.js";
-import { runnerOf } from "./slices.js";
+import { everyKey, insist, pathOf, shown } from "./listing.js";
 import { runTask, Samples } from "./task.js";
 
 const KEYS_SHOWN = 5;
+/** The server begins no further step of a deletion after 10 seconds. */
+const DELETION_TIMEOUT_MS = 30_000;
 
 /** Resolves to whether the list may be out of date.
- * @param {import("./listing.js").Scope} scope @param {boolean} isStrong */
-export async function deletePrefix(scope, isStrong) {
-  const [{ keyspace, prefix }, found, failures] = [scope, new Samples(KEYS_SHOWN), new Samples()];
+ * @param {import("./listing.js").Scope} scope */
+export async function deletePrefix(scope) {
+  const [{ keyspace, prefix }, found] = [scope, new Samples(KEYS_SHOWN)];
   const soFar = () => `Found ${counted(found.count, "key")}.`;
   const counting = { title: "Count", tally: soFar, unfinished: "Nothing was deleted." };
   const isCounted = await runTask(counting, async (task) => {
@@ -34,18 +36,31 @@ export async function deletePrefix(scope, isStrong) {
   let deleted = 0;
   const tally = () => `Deleted ${count(deleted)} of ${counted(found.count, "key")}.`;
   const unfinished = "At least so many are gone. Do it again for the rest.";
-  await runTask({ title: "Delete", tally, unfinished, failures }, async (task) => {
-    for await (const batch of everyKey(scope, task)) {
-      const results = isStrong
-        ? await runnerOf(keyspace, task.signal)(batch.map(({ key }) => ["DEL", key]))
-        : await runBatch(keyspace, batch.map(({ key }) => ({ op: "delete", ...toField(key) })), task.signal);
-      for (const [at, result] of results.entries()) {
-        const why = result.error ?? result.detail;
-        if (why) failures.add(`${shown(batch[at].key)}: ${why}`);
-        deleted += Number(result === 1 || result.status === 200);
-      }
+  await runTask({ title: "Delete", tally, unfinished }, async (task) => {
+    let cursor = "";
+    for (;;) {
+      const part = await insist(() => deleteSome(scope, cursor), task.signal);
+      deleted += part.deleted;
+      if (!part.cause) return notice("good", "Done.");
+      if (!part.deleted && (part.next ?? "") === cursor) throw new Refusal(504, part.cause.detail);
+      cursor = part.next ?? "";
+      task.advance(deleted / found.count);
+      task.check();
     }
-    return failures.count ? notice("bad", `${counted(failures.count, "key")} may be left:`) : notice("good", "Done.");
   });
   return true;
+}
+
+/** Has the server delete keys, which it audits as one deletion. The result has a `cause` if keys may be left.
+ * @param {import("./listing.js").Scope} scope @param {string} cursor
+ * @returns {Promise<{deleted: number, next?: string | null, cause?: {detail: string}}>} */
+async function deleteSome({ keyspace, prefix }, cursor) {
+  const path = `/v1/keys?${prefix ? `prefix=${pathOf(prefix)}` : "all=true"}&${queryOf({ keyspace, cursor })}`;
+  try {
+    return await ask("DELETE", path, { timeoutMs: DELETION_TIMEOUT_MS });
+  } catch (error) {
+    const { code, problem } = refusalOf(error);
+    if (code === "partly_deleted") return problem;
+    throw error;
+  }
 }

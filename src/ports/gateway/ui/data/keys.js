@@ -71,7 +71,7 @@ export function keys(page) {
       writable.length > 0 && action("Import…", importFile),
       list.isAllowed() && action(`Export ${which}…`, ({ name }) => exportPrefix({ keyspace: name, prefix })),
       mayDelete &&
-        action(`Delete ${which}…`, (it) => deletePrefix({ keyspace: it.name, prefix }, it.strong), ".danger"),
+        action(`Delete ${which}…`, (it) => deletePrefix({ keyspace: it.name, prefix }), ".danger"),
     ];
     update(actions, openKeyspace() && offers);
     adder.hidden = !openKeyspace() || !writable.length;

@@ -1,7 +1,7 @@
 // A long action in a dialog: its progress, Stop, and what has become of it.
 //
 // Deletes, exports and imports run in the page as ordinary requests, so the user's rights, rate limits and audit apply
-// to each. No server keeps a job, and closing the tab ends it.
+// to each. No server keeps a job, and closing the tab ends it after the request in flight.
 
 import { Refusal } from "../core/api.js";
 import { capital, count } from "../core/format.js";
