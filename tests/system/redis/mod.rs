@@ -5,6 +5,7 @@ pub mod bounds;
 pub mod client;
 mod connections;
 mod databases;
+mod defaults;
 mod differential;
 mod exporter;
 mod exports;
