@@ -79,6 +79,8 @@ impl Plan {
         let is_new = present.users.iter().all(|user| saved.users.iter().all(|it| it.id != user.id));
         let (replaced, kept): (Vec<_>, Vec<_>) =
             present.users.iter().partition(|user| is_new && is_of_serve(user));
+        let stays_valid = |token: &&Token| kept.iter().any(|user| user.name == token.user);
+        let kept_tokens: Vec<&Token> = present.tokens.iter().filter(stays_valid).collect();
         for User { name, .. } in replaced {
             plan.changes.push(Change::DropUser(name.clone()));
             plan.notes.push(if saved.users.iter().any(|it| it.name == *name) {
@@ -91,7 +93,7 @@ impl Plan {
             let is_missing = |token: &&Token| {
                 token.user == user.name
                     && token.is_valid(now)
-                    && present.tokens.iter().all(|it| it.digest != token.digest)
+                    && kept_tokens.iter().all(|it| it.digest != token.digest)
             };
             let tokens: Vec<Change> =
                 saved.tokens.iter().filter(is_missing).map(|it| add_token(it, now)).collect();
@@ -190,6 +192,13 @@ mod tests {
             ["user drop", "user set", "token create", "user add", "token create"]
         );
         assert_eq!(restore(&Logins { users: vec![admin(1)], tokens: Vec::new() }, new()), ["user drop"]);
+    }
+
+    #[test]
+    fn a_token_that_the_new_cluster_has_too_outlasts_the_replacement_of_its_user() {
+        let (saved, users) = (backup(), vec![admin(8), served(9)]);
+        let plan = Plan::new(&saved, &Logins { users, tokens: saved.tokens.clone() }, WallMs(1000));
+        assert_eq!(plan.changes.last(), Some(&add_token(&saved.tokens[1], WallMs(1000))));
     }
 
     #[test]
