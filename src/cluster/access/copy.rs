@@ -187,9 +187,7 @@ impl NodeCopy {
     pub fn admitting(&self) -> Arc<AccessList> {
         match self.doubt {
             Doubt::Over => Arc::clone(&self.current),
-            Doubt::Opening | Doubt::Until(_) => {
-                Arc::new(AccessList { cluster_id: ClusterId(0), ..AccessList::clone(&self.current) })
-            }
+            Doubt::Opening | Doubt::Until(_) => Arc::new(self.current.doubted()),
         }
     }
 

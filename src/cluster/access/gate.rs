@@ -194,11 +194,11 @@ impl Gate {
         if evidence.login == Shown::Nothing && certificate.is_some_and(|certificate| certificate.is_member) {
             return Ok((Principal::Member, ends));
         }
+        if list.knows_mode() && !evidence.line.is_encrypted && !list.mode.allows_plain() {
+            return Err(Refusal::NeedsTls);
+        }
         if list.is_awaited() {
             return Err(Refusal::NotReady);
-        }
-        if !evidence.line.is_encrypted && !list.mode.allows_plain() {
-            return Err(Refusal::NeedsTls);
         }
         let (user, ends) = match (&evidence.login, certificate) {
             (Shown::Refused(why), _) => return Err(why.clone()),

@@ -162,6 +162,18 @@ impl AccessList {
         self.cluster_id == ClusterId(0) && self.mode != Mode::Open
     }
 
+    /// This list as a node uses it that may have missed revocations. It counts as awaited, but keeps the mode and the
+    /// revoked certificates.
+    #[must_use]
+    pub fn doubted(&self) -> Self {
+        Self { cluster_id: ClusterId(0), ..self.clone() }
+    }
+
+    /// Whether the mode comes from a manager, as opposed to being that of a placeholder.
+    pub(super) fn knows_mode(&self) -> bool {
+        self.version != Version::default()
+    }
+
     /// The nodes that are named by their certificates.
     #[must_use]
     pub fn names(&self) -> &[NodeName] {
