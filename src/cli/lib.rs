@@ -28,6 +28,7 @@
 //! | `screen`, `terminal`, `interrupt` | widths and colours; questions; Ctrl-C |
 //! | `credentials` | what every store of the process logs in with |
 //! | `ask`, `direct` | requests about the cluster, through the store and beside it |
+//! | `deletion` | the audit's note of a prefix that is about to be deleted |
 //! | `output`, `progress`, `exit` | tables and JSON; progress bars; exit codes |
 
 mod access;
@@ -40,6 +41,7 @@ mod cluster;
 mod commands;
 mod complete;
 mod credentials;
+mod deletion;
 mod dev;
 mod direct;
 mod execute;

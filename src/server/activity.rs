@@ -98,6 +98,8 @@ impl Server {
                 recorder.note_mirror(now, Mirroring { origin, ..report });
                 Told::Noted
             }
+            // The check of its rights has audited it.
+            Ask::Deleting(_) => Told::Noted,
             Ask::Erasure { id, from } => Told::Erasure { report: self.service.erasure_report(id, from) },
             Ask::OpenTicket(ticket) => self.service.adopt_ticket(now, ticket),
             Ask::FindTicket(id) => self.service.find_ticket(now, id),

@@ -7,7 +7,7 @@ use crate::exit::{CommandResult, Exit, Failure, tell};
 use crate::options::Format;
 use crate::output::{Output, object};
 use crate::progress::Progress;
-use crate::{interrupt, terminal};
+use crate::{credentials, deletion, interrupt, terminal};
 use gtstore_client::{Call, Context, Entry, Error, Key, Reason, Store, Written, store as blocking};
 use gtstore_protocol::text::{counted, quoted};
 use std::collections::BTreeSet;
@@ -100,7 +100,10 @@ fn delete_all(store: &mut Store, prefix: &[u8]) -> Result<u64, Failure> {
     let (mut deleted, mut has_begun) = (0, false);
     let mut progress = Progress::new("deleting", "keys", None);
     let walked = walk(store, prefix, |store, keys| {
-        has_begun |= !keys.is_empty();
+        if !has_begun && !keys.is_empty() {
+            deletion::announce(store, credentials::current(), prefix)?;
+            has_begun = true;
+        }
         let results = store.insisting(|store| delete_each(store, &keys));
         deleted += results.iter().flatten().filter(|written| written.written).count() as u64;
         progress.show(deleted, 0);

@@ -22,6 +22,7 @@ pub(crate) use promote::{Promote, promote};
 use crate::ask::keyspace_name;
 use crate::certs::expiry::warn_of_expiry;
 use crate::cluster::creation::{self, Original};
+use crate::deletion;
 use crate::exit::{CommandResult, Exit, Failure, warn};
 use crate::{interrupt, suggest};
 use gtstore_client::{Credentials, Error, Reason, Store, StoreOptions, Target};
@@ -73,6 +74,9 @@ pub(crate) fn mirror(source: &mut Store, asked: &Mirror) -> CommandResult {
         StoreOptions { keyspace: settings.copy.clone(), timeout_ms, ..StoreOptions::new(&asked.to) };
     let mut target = Store::open_with(options, credentials(asked)?)?;
     prepare(source, &mut target, &settings, asked.is_quiet)?;
+    if asked.replaces {
+        deletion::announce(&mut target, credentials(asked)?, b"")?;
+    }
     reports::start(source, asked, &settings.copy, &metrics.figures)?;
     interrupt::catch()?;
     interrupt::catch_also(SIGTERM)?;

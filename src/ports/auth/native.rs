@@ -251,6 +251,7 @@ fn permit_activity(caller: &Caller, ask: &Ask) -> Result<(), Refusal> {
         }
         Ask::Backups => require(Need::Role(Role::Backup)),
         Ask::Mirroring(mirror) => require(Need::Read(Keys::Prefix(&mirror.keyspace, b""))),
+        Ask::Deleting(prefix) => caller.permit_deletion(&prefix.keyspace, &prefix.key),
         Ask::Writes { keys, .. } => {
             require(Need::Role(Role::Transactions))?;
             let reads: Vec<_> =

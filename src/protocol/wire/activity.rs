@@ -79,6 +79,8 @@ pub enum Ask {
         by_duration: bool,
         limit: u16,
     },
+    /// A client is about to delete the keys with this prefix one by one, and says so for the audit. Needs level 13.
+    Deleting(KeyName),
 }
 
 /// A whole HTTP request. It has its sender's login, so `Debug` hides it.
@@ -420,6 +422,7 @@ enums! {
         15 => Senders,
         16 => Sizes { age_ms_max },
         17 => NamedSlow { by_duration, limit },
+        18 => Deleting(prefix),
     }
     Told, "answer about activity" {
         1 => Slow { threshold_us, requests: Rows },

@@ -94,13 +94,15 @@ fn every_way_to_delete_many_keys_leaves_a_line_with_its_user_and_address() {
     assert_eq!([redis.ask("MULTI"), redis.ask("SET a:1 x")], ["OK", "QUEUED"]);
     assert!(redis.ask("FLUSHALL").starts_with("-ERR"), "this one destroys nothing");
     assert_eq!(["DISCARD", "FLUSHDB", "FLUSHALL", "SET a:1 x"].map(|command| redis.ask(command)), ["OK"; 4]);
+    closed.cluster.ok(&["del", "-k", "KEYSPACE", "--prefix", "a:", "--yes"]);
     let mut http = closed.web();
     assert_eq!(http.ask("DELETE", "/v1/keys?keyspace=KEYSPACE&prefix=b:", &bearer(&token), b"").status, 200);
 
-    let node = &closed.cluster.nodes[0];
+    let (manager, node) = (&closed.cluster.manager, &closed.cluster.nodes[0]);
     for (line, expected) in [
         (node.audited("cluster", "flushdb"), "ann; redis; flushdb; KEYSPACE/*"),
         (node.audited("cluster", "flushall"), "ann; redis; flushall; all numbered Redis databases"),
+        (manager.audited("cluster", "KEYSPACE/a:"), "admin; native; delete prefix; KEYSPACE/a:*"),
         (node.audited("cluster", "KEYSPACE/b:"), "ann; http; delete prefix; KEYSPACE/b:*"),
     ] {
         assert_eq!(words(&line), expected);

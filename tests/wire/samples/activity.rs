@@ -25,6 +25,7 @@ pub(super) fn requests() -> Vec<(&'static str, OperatorRequest)> {
         ("senders", Ask::Senders),
         ("sizes", Ask::Sizes { age_ms_max: 9 }),
         ("named slow", Ask::NamedSlow { by_duration: true, limit: 7 }),
+        ("deleting", Ask::Deleting(KeyName::new("carts", b"ann:"))),
     ];
     asks.map(|(name, ask)| (name, OperatorRequest::Activity(Box::new(ask)))).into()
 }

@@ -132,6 +132,12 @@ impl Mover<'_> {
     /// Deletes the keys that a database had at `offset`.
     pub(super) fn empty(&mut self, database: u64, offset: u64) -> Result<(), Stop> {
         self.settle()?;
+        while let Err(failure) = self.target.announce_emptying(database) {
+            if failure.exit != Exit::Unavailable {
+                return Err(failure.into());
+            }
+            self.endure(failure, SOURCE_RETRY_AFTER)?;
+        }
         let mut names =
             Vec::from_iter(self.replica.unfit().filter(|name| name.database == database).cloned());
         let mut listing = None;

@@ -7,7 +7,6 @@ use super::survey::Survey;
 use super::values::Room;
 use super::{Live, Prior};
 use crate::ask::{ask_each, ask_status};
-use crate::credentials;
 use crate::exit::{CommandResult, Exit, Failure, exit_of};
 use crate::files::collection::commands;
 use crate::files::databases::keyspace_of;
@@ -15,6 +14,7 @@ use crate::files::load::create_database;
 use crate::limits::{MOVE_BATCH_WAIT, MOVE_IN_FLIGHT_MAX, MOVE_IN_FLIGHT_MIN};
 use crate::options::Format;
 use crate::output::bytes_cell;
+use crate::{credentials, deletion};
 use bytes::Bytes;
 use gtstore_admin::{survey, usage};
 use gtstore_client::store::IN_FLIGHT;
@@ -171,6 +171,11 @@ impl Target {
         }
         self.claimed.insert(database);
         Ok(!is_new && self.prior == Prior::Deleted)
+    }
+
+    /// Reports for the audit that all keys of a database are about to be deleted.
+    pub(super) fn announce_emptying(&mut self, database: u64) -> CommandResult {
+        deletion::announce(self.select(database), credentials::current(), b"")
     }
 
     pub(super) fn listing(&mut self, database: u64) -> Result<Listing, Error> {
