@@ -1,10 +1,10 @@
 //! The settings of a new Redis database, however it comes to exist, and those of an old one after an upgrade.
 
-use crate::common::cluster::Cluster;
-use crate::http::http;
 use super::bounds::keyspace;
 use super::client::Client;
 use super::lost_pops::notes;
+use crate::common::cluster::Cluster;
+use crate::http::http;
 use gtstore_protocol::ring::Level;
 use serde_json::Value;
 

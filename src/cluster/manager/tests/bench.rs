@@ -24,6 +24,8 @@ pub(super) struct Bench {
     pub(super) incomplete: BTreeMap<u32, (u16, u32)>,
     /// The nodes whose disks are full.
     pub(super) full: BTreeSet<u32>,
+    /// The details of the audit's entries.
+    pub(super) audited: Vec<String>,
     /// Each node's zone.
     zone: fn(u32) -> &'static str,
 }
@@ -51,6 +53,7 @@ impl Bench {
             deaf: BTreeSet::new(),
             incomplete: BTreeMap::new(),
             full: BTreeSet::new(),
+            audited: Vec::new(),
             zone,
         };
         (1..=nodes).for_each(|node| bench.join(node));
@@ -95,6 +98,11 @@ impl Bench {
                 }
                 _ => None,
             }));
+        }
+        for output in &said {
+            if let Output::Access(gtstore_access::Output::Audit(entry)) = output {
+                self.audited.push(entry.detail.clone());
+            }
         }
         said
     }

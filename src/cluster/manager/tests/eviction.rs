@@ -25,6 +25,14 @@ fn states<const N: usize>(bench: &Bench, nodes: [u32; N]) -> [MemberState; N] {
 }
 
 #[test]
+fn an_eviction_leaves_one_line_in_the_audit() {
+    let mut bench = cluster(3, 4);
+    bench.die(4);
+    settle(&mut bench, EVICT_AFTER_MS + 30_000);
+    assert_eq!(bench.audited, ["evict node 4, after --evict-after"]);
+}
+
+#[test]
 fn of_two_that_are_gone_at_once_both_are_given_up_and_all_they_had_is_rebuilt() {
     for is_connected in [false, true] {
         let mut bench = cluster(3, 6);
