@@ -242,7 +242,7 @@ pub const CATCHES: &[Catch] = &[
     bug(SkipHttpRights, Rights, 0, "Http: ...Done"),
     bug(KeepHttpLogin, Rights, 0, "Http: ...Done"),
     bug(OutliveUser, Rights, 0, "with Password(...Done"),
-    bug(OutliveToken, Rights, 0, "with Token(...Done"),
+    bug(OutliveToken, Rights, 1, "with Token(...Done"),
     bug(KeepRedisCallers, Rights, 0, "Redis: ...Done"),
     bug(KeepEndedSession, Rights, 0, "still open"),
     bug(UnauditedLogin, Rights, 0, "not in the audit of refusals"),
