@@ -1,13 +1,15 @@
 """The Python libraries of the benchmarks of job queues. A job notes its run in the file $RUNS.
 
 They use the server at $REDIS_URL, or the master that the sentinels of $SENTINELS name (HOST:PORT,...). Where that
-variable is set, even to nothing, they have timeouts and the manual's other settings for a failover.
+variable is set, even to nothing, they have timeouts and the manual's other settings for a failover. With $RQ_RETRIES,
+RQ's workers send a command again that often if its connection fails, every half second.
 
   queues.py LIBRARY add FROM TO          adds the jobs with these numbers, one at a time
   queues.py LIBRARY feed FILE            keeps the queue filled, and notes each acknowledged batch as FROM TO
   queues.py bullmq delay FROM TO         adds them as delayed jobs, which are due at once
   queues.py LIBRARY work                 runs $WORKERS workers, or 8; processes side by side need a $WORKER_NAME each
   queues.py LIBRARY left                 prints the numbers of the jobs that wait, run or have failed
+  queues.py LIBRARY failed               prints a line with the state of each failed job, once no worker is busy
 """
 
 import asyncio
@@ -111,7 +113,13 @@ class Rq:
         for number in numbers:
             self.queue.enqueue("__main__.note", number, PAYLOAD)
 
+    def add_batch(self, numbers: range) -> None:
+        self.queue.enqueue_many([self.queue.prepare_data("__main__.note", (number, PAYLOAD)) for number in numbers])
+
     def work(self) -> None:
+        if retries := int(os.environ.get("RQ_RETRIES", "0")):
+            retry = import_module("redis.retry").Retry(import_module("redis.backoff").ConstantBackoff(0.5), retries)
+            self.queue = self.rq.Queue(connection=connect(retry=retry))
         for _ in range(WORKERS):
             multiprocessing.get_context("fork").Process(target=self.supervise).start()
 
@@ -131,6 +139,15 @@ class Rq:
         queue = self.queue
         places = [queue, queue.intermediate_queue, queue.started_job_registry, queue.failed_job_registry]
         return [queue.fetch_job(name).args[0] for place in places for name in place.get_job_ids()]
+
+    def failed(self) -> list[str]:
+        """Includes the jobs that a worker has abandoned, which RQ's maintenance marks as failed only minutes later."""
+        queue = self.queue
+        started = [name for name in queue.started_job_registry.get_job_ids() if queue.fetch_job(name).is_started]
+        states = dict.fromkeys(queue.intermediate_queue.get_job_ids(), "left in the intermediate list")
+        states |= dict.fromkeys(started, "left as started")
+        states |= dict.fromkeys(queue.failed_job_registry.get_job_ids(), "marked as failed")
+        return list(states.values())
 
 
 class BullMq:
@@ -182,10 +199,13 @@ class BullMq:
         names += redis.zrange("bull:default:failed", 0, -1)
         return [json.loads(redis.hget(f"bull:default:{name}", "data"))["number"] for name in names]
 
+    def failed(self) -> list[str]:
+        return ["marked as failed" for _ in connect().zrange("bull:default:failed", 0, -1)]
+
 
 def feed(library: Celery | Rq | BullMq, path: str) -> None:
     """The numbers of a batch that has failed are not used again."""
-    add = library.add_batch if isinstance(library, Celery) else library.add
+    add = library.add if isinstance(library, BullMq) else library.add_batch
     errors = import_module("redis").RedisError, import_module("kombu.exceptions").KombuError
     redis, firsts = connect(), itertools.count(0, BATCH)
     with open(path, "a", buffering=1) as added:
@@ -215,6 +235,9 @@ def main() -> None:
         case [name, "left"]:
             for number in libraries[name]().left():
                 print(number)
+        case ["rq" | "bullmq" as name, "failed"]:
+            for state in (Rq() if name == "rq" else BullMq()).failed():
+                print(state)
         case _:
             sys.exit(__doc__)
 

@@ -41,5 +41,6 @@ unless Sidekiq.server?
   in ["feed", path] then feed(path)
   in ["work"] then exec("sidekiq", "-r", File.expand_path(__FILE__), "-c", ENV.fetch("WORKERS", "8"))
   in ["left"] then [*Sidekiq::Queue.new, *Sidekiq::RetrySet.new].each { |job| puts job.args.first }
+  in ["failed"] then Sidekiq::Stats.new.failed.times { puts "marked as failed" }
   end
 end

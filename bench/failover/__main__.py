@@ -4,10 +4,12 @@
   judge                         what was lost or repeated, from what the clients saw
   clients                       clients without a library
   faults, stores, network       what fails, and where it runs
+  clocks                        the clocks of a host that can be paused
 """
 
 import argparse
 import os
+import platform
 import shutil
 import signal
 import subprocess
@@ -58,9 +60,9 @@ def parse(words: list[str]) -> argparse.Namespace:
         parser.add_argument("--peer", default="valkey-server")
         parser.add_argument("--durability", choices=DURABILITIES, default="sync")
     else:
-        parser.add_argument("--libraries", type=some_of(libraries.NAMES), default=["sidekiq", "celery"])
-        parser.add_argument("--durabilities", type=some_of(DURABILITIES), default=DURABILITIES)
-        parser.add_argument("--count", type=positive, default=15)
+        parser.add_argument("--libraries", type=some_of(libraries.NAMES), default=["sidekiq", "celery", "rq"])
+        parser.add_argument("--durabilities", type=some_of(DURABILITIES), default=["sync"])
+        parser.add_argument("--count", type=positive, default=10)
         parser.add_argument("--faults", type=some_of(libraries.KINDS), default=libraries.KINDS)
     return parser.parse_args(words)
 
@@ -78,10 +80,15 @@ def missing(options: argparse.Namespace) -> list[str]:
     }
     if options.trial == "compare":
         programs[options.peer] = "install Valkey, or name another program, as in `--peer redis-server`"
+    pauses = "pause" in getattr(options, "faults", [])
+    if pauses:
+        programs["cc"] = "install a C compiler, or leave `pause` out of --faults"
     if options.trial == "libraries":
         programs |= {libraries.command(name)[0]: "run tests/applications/install.sh" for name in options.libraries}
         programs |= {name: "run tests/applications/install.sh" for name in options.libraries if name == "sidekiq"}
     lacks = [f"{program}: {remedy}" for program, remedy in programs.items() if not shutil.which(program)]
+    if pauses and platform.machine() != "x86_64":
+        lacks.append("an x86-64 processor, to stop a machine's clocks: leave `pause` out of --faults")
     if os.geteuid() != 0:
         lacks.append("root, to make network namespaces: run it with sudo")
     elif shutil.which("unshare") and subprocess.run([*ISOLATED, "true"], capture_output=True).returncode != 0:

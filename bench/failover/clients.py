@@ -14,6 +14,8 @@ RETRY_PAUSE_S = 0.05
 # Workers always find a job while the queue is kept this long.
 BACKLOG = 2000
 BATCH = 100
+# How long a mutex is held, and then left free.
+HELD_S, FREE_S_MAX = 0.01, 0.1
 
 
 def connect(address: str) -> Redis:
@@ -92,6 +94,23 @@ class Producer:
             if not self.client.ask("ZADD" if self.is_sorted else "LPUSH", self.queue, *words):
                 return
             self.acknowledged += jobs
+
+
+class Locker:
+    """Uses a list with one token as a mutex. It does not repeat a failed RPUSH, so it never adds a token itself."""
+
+    def __init__(self, client: Client, mutex: str) -> None:
+        self.client, self.mutex, self.turns = client, mutex, 0
+
+    def create(self) -> bool:
+        return bool(self.client.ask("DEL", self.mutex) and self.client.ask("RPUSH", self.mutex, "1"))
+
+    def step(self) -> None:
+        if self.client.pop("BLPOP", self.mutex) is not None:
+            time.sleep(HELD_S)
+            self.turns += bool(self.client.ask("RPUSH", self.mutex, "1"))
+            # At random, so that a fault finds the mutexes in different states.
+            time.sleep(random.uniform(0, FREE_S_MAX))
 
 
 class Writer:

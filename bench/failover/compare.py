@@ -8,14 +8,14 @@ from functools import partial
 from pathlib import Path
 
 from . import judge
-from .clients import Client, Producer, Writer, to_master
+from .clients import Client, Locker, Producer, Writer, to_master
 from .faults import fault
 from .network import Network
 from .processes import Crew, poll, require, sleep_until
 from .stores import GTStore, Store, Valkey
 from .table import print_table
 
-WRITERS = WORKERS = 8
+WRITERS = WORKERS = MUTEXES = 8
 TIMEOUT_S = 2
 JOB_S = 0.005
 CALM_S = 1
@@ -28,6 +28,7 @@ KEYS_AT_ONCE = 500
 TITLES = {
     "kill": "The master is killed",
     "hang": "It hangs",
+    "pause": "Its machine is paused",
     "dead": "Its machine dies",
     "outage": f"Its network is out for {FAULT_S} s",
     "cut": "It is cut from its replicas only",
@@ -42,9 +43,10 @@ class Episode:
         self.clients: list[Client] = []
         self.writers = [Writer(self.client(), f"{name}:{number}") for number in range(WRITERS)]
         self.producer = Producer(self.client(), self.queue, itertools.count())
+        self.lockers = [Locker(self.client(), f"{name}:mutex:{number}") for number in range(MUTEXES)]
         self.received: list[int] = []
         self.began = self.pause_s = self.round_trip_ms = 0.0
-        self.writes = self.writes_lost = self.jobs_lost = self.jobs_repeated = 0
+        self.writes = self.writes_lost = self.jobs_lost = self.jobs_repeated = self.extra_tokens = 0
 
     def client(self) -> Client:
         self.clients.append(Client(partial(to_master, self.store.sentinels), TIMEOUT_S))
@@ -60,8 +62,10 @@ class Episode:
 
     def run(self) -> None:
         self.store.await_well()
+        for locker in self.lockers:
+            require(locker.create, f"{self.store.name} takes no token")
         workers = [partial(self.work, self.client()) for _ in range(WORKERS)]
-        crew = Crew(self.producer.step, *(writer.step for writer in self.writers), *workers)
+        crew = Crew(self.producer.step, *(it.step for it in self.writers), *(it.step for it in self.lockers), *workers)
         calm = time.monotonic() + CALM_S
         self.round_trip_ms = self.store.round_trip_ms()
         require(lambda: self.is_served_since(calm) and self.received, f"{self.store.name} serves no clients")
@@ -72,7 +76,7 @@ class Episode:
             if self.kind != "outage":
                 poll(PAUSE_MAX_S, partial(self.is_served_since, time.monotonic()))
         # The clients go on while the old master comes back, since that is when it can do more harm.
-        require(lambda: not master.has_late_commands(), "closed connections are still sending")
+        master.await_late_commands()
         self.store.await_well()
         poll(PAUSE_MAX_S, partial(self.is_served_since, time.monotonic()))
         ended = time.monotonic()
@@ -97,6 +101,7 @@ class Episode:
         values = [it for at in range(0, len(keys), KEYS_AT_ONCE) for it in read("MGET", *keys[at : at + KEYS_AT_ONCE])]
         # What is still in the queue would reach the next worker.
         jobs = self.received + [job for job in read("LRANGE", self.queue, "0", "-1") if job is not None]
+        self.extra_tokens = judge.extra_tokens(len(read("LRANGE", it.mutex, "0", "-1")) for it in self.lockers)
         client.close()
         self.writes = len(keys)
         self.writes_lost = judge.writes_lost(acknowledged, dict(zip(keys, values, strict=True)))
@@ -104,20 +109,21 @@ class Episode:
         self.jobs_repeated = judge.jobs_repeated(jobs)
 
 
-def row(episodes: list[Episode]) -> list[object]:
+def row(title: str, episodes: list[Episode]) -> list[object]:
     pauses = sorted(episode.pause_s for episode in episodes)
     return [
-        TITLES[episodes[0].kind],
+        title,
         episodes[0].store.name,
         sum(episode.writes_lost for episode in episodes),
         sum(episode.jobs_lost for episode in episodes),
         sum(episode.jobs_repeated for episode in episodes),
+        sum(episode.extra_tokens for episode in episodes),
         " to ".join(dict.fromkeys([f"{pauses[0]:.1f}", f"{pauses[-1]:.1f}"])) + " s",
     ]
 
 
 def run(options: Namespace, directory: Path) -> bool:
-    network = Network(directory, options.rtt_ms)
+    network = Network(directory, options.rtt_ms, can_pause="pause" in options.faults)
     peer = Valkey(network, directory / "peer", options.peer, options.durability)
     ours = GTStore(network, directory / "gtstore", options.durability)
     episodes: list[Episode] = []
@@ -130,8 +136,10 @@ def run(options: Namespace, directory: Path) -> bool:
         episode.read_back()
 
     groups = itertools.product(dict.fromkeys(options.faults), (ours, peer))
-    rows = [row([it for it in episodes if (it.kind, it.store) == group]) for group in groups]
-    print_table(["Fault", "Store", "Acknowledged writes lost", "Jobs lost", "Jobs repeated", "Pause"], rows)
+    rows = [row(TITLES[group[0]], [it for it in episodes if (it.kind, it.store) == group]) for group in groups]
+    rows += [row("All faults", [it for it in episodes if it.store is store]) for store in (ours, peer)]
+    heads = ["Fault", "Store", "Acknowledged writes lost", "Jobs lost", "Jobs repeated", "Extra tokens", "Pause"]
+    print_table(heads, rows)
     print(f"Rounds: {options.rounds}. The counts are their sums. The clients' timeout is {TIMEOUT_S} s.")
     sentinel_settings = [f"{name} {value}" for name, value in peer.SENTINEL_SETTINGS.items()]
     for store, version, settings in (
@@ -140,7 +148,9 @@ def run(options: Namespace, directory: Path) -> bool:
     ):
         own = [episode for episode in episodes if episode.store is store]
         writes, jobs = sum(it.writes for it in own), sum(len(it.producer.acknowledged) for it in own)
+        turns = sum(locker.turns for it in own for locker in it.lockers)
+        work = f"{writes:,} writes, {jobs:,} jobs, {turns:,} turns at a mutex"
         round_trip_ms = sorted(episode.round_trip_ms for episode in own)[len(own) // 2]
-        print(f"{store.name} {version}: {writes:,} writes, {jobs:,} jobs, {round_trip_ms:.1f} ms between nodes")
+        print(f"{store.name} {version}: {work}, {round_trip_ms:.1f} ms between nodes")
         print(*(f"  {setting}" for setting in settings), sep="\n")
     return not any(episode.writes_lost or episode.jobs_lost for episode in episodes if episode.store is ours)

@@ -27,6 +27,11 @@ def jobs_repeated(received: Iterable[int]) -> int:
     return sum(count - 1 for count in Counter(received).values())
 
 
+def extra_tokens(counts: Iterable[int]) -> int:
+    """The tokens beyond the first of each mutex. A mutex that has lost its token does not make up for another."""
+    return sum(max(0, count - 1) for count in counts)
+
+
 def longest_pause(times: Iterable[float], began: float, ended: float) -> float:
     """The longest time between `began` and `ended` in which a client was not served."""
     served = [began, *sorted(time for time in times if began < time < ended), ended]

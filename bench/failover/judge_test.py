@@ -2,7 +2,7 @@
 
 from unittest import TestCase
 
-from .judge import Harm, Run, harm_by_fault, jobs_lost, jobs_repeated, longest_pause, writes_lost
+from .judge import Harm, Run, extra_tokens, harm_by_fault, jobs_lost, jobs_repeated, longest_pause, writes_lost
 
 
 class Writes(TestCase):
@@ -22,6 +22,11 @@ class Jobs(TestCase):
 
     def test_a_job_that_was_never_acknowledged_may_come_once(self) -> None:
         self.assertEqual((jobs_lost([1], [1, 2]), jobs_repeated([1, 2]), jobs_repeated([2, 2, 2])), (0, 0, 2))
+
+
+class Mutexes(TestCase):
+    def test_a_lost_token_does_not_make_up_for_an_extra_one(self) -> None:
+        self.assertEqual((extra_tokens([1, 1]), extra_tokens([0, 1, 2, 5])), (0, 5))
 
 
 class Pauses(TestCase):

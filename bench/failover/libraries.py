@@ -134,9 +134,16 @@ class Trial:
         # The workers of one node may back off for long, and the next fault need not wait for that.
         self.await_workers(needed=WITH_SENTINELS)
 
-    def left(self) -> set[int]:
+    def ask_library(self, question: str) -> str:
         variables = [f"{name}={value}" for name, value in self.sentinels.items()]
-        return set(map(int, output("env", *variables, *command(self.library), "left").split()))
+        return output("env", *variables, *command(self.library), question)
+
+    def left(self) -> set[int]:
+        return set(map(int, self.ask_library("left").split()))
+
+    def failed(self) -> Counter[str] | None:
+        """The failed jobs by their state. None for Celery, which records no failures without a result backend."""
+        return None if self.library == "celery" else Counter(self.ask_library("failed").splitlines())
 
     def drain(self) -> tuple[list[int], set[int]]:
         """Ends the work. Returns the acknowledged jobs, and those that the library still has."""
@@ -168,8 +175,9 @@ class Trial:
         return [max(judge.longest_pause(own, *span) for own in times) for span in spans]
 
 
-def complaints(library: str, harms: list[judge.Harm]) -> list[str]:
+def complaints(library: str, harms: list[judge.Harm], failed: Counter[str] | None) -> list[str]:
     found = [f"has lost {lost} jobs"] if (lost := sum(harm.lost for harm in harms)) else []
+    found += [f"has {count} jobs that are {state}" for state, count in (failed or {}).items()]
     if library in POPPING:
         if max(harm.repeated for harm in harms) > REPEATS_PER_CONNECTION * POPPING[library]:
             found.append(f"has repeated more than {REPEATS_PER_CONNECTION} jobs for each connection in one fault")
@@ -188,7 +196,7 @@ def measure(store: GTStore, library: str, plan: list[Step]) -> tuple[dict[str, o
         trial.suffer(step)
     ended = time.monotonic()
     queued, left = trial.drain()
-    returned = store.count_returned()
+    failed, returned = trial.failed(), store.count_returned()
     store.stop()
 
     runs = trial.runs()
@@ -209,6 +217,7 @@ def measure(store: GTStore, library: str, plan: list[Step]) -> tuple[dict[str, o
         "Jobs": len(queued),
         "Jobs a second": statistics.median_low(Counter(int(run.time) for run in runs).values()),
         "Lost": sum(harm.lost for harm in harms),
+        "Failed": "no record" if failed is None else failed.total(),
         "Repeated": sum(harm.repeated for harm in harms),
         "Most in one fault": max(harm.repeated for harm in harms),
         "Latest": f"{max(harm.delay_s for harm in harms):.1f} s",
@@ -216,7 +225,7 @@ def measure(store: GTStore, library: str, plan: list[Step]) -> tuple[dict[str, o
         "Restored": sum(harm.restored for harm in harms),
         "Held": sum(harm.held for harm in harms),
     }
-    return summary, [f"{library} on {store.durability} {complaint}" for complaint in complaints(library, harms)]
+    return summary, [f"{library} on {store.durability} {it}" for it in complaints(library, harms, failed)]
 
 
 def run(options: Namespace, directory: Path) -> bool:

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
+from . import clocks
 from .processes import Process, output, require
 
 CLIENTS = "10.80.0.2"
@@ -39,9 +40,10 @@ def plug(link: str, namespace: str | None, address: str) -> None:
 
 
 class Host:
-    def __init__(self, number: int) -> None:
+    def __init__(self, number: int, clocks_library: Path | None) -> None:
         self.name, self.address = f"host{number}", f"10.79.{number}.2"
-        self.prefix = ["ip", "netns", "exec", self.name]
+        self.clocks = clocks.Clocks(clocks_library, self.name) if clocks_library else None
+        self.prefix = ["ip", "netns", "exec", self.name, *(self.clocks.prefix if self.clocks else [])]
         self.boot()
 
     def boot(self) -> None:
@@ -60,14 +62,16 @@ class Host:
     def count_clients(self) -> int:
         return len(output("ss", "-Htn", "state", "established", "dst", self.address).splitlines())
 
-    def has_late_commands(self) -> bool:
-        """Whether the clients' kernel is still sending to it on connections that they have closed."""
-        return bool(output("ss", "-Htn", "state", "fin-wait-1", "dst", self.address))
+    def await_late_commands(self) -> None:
+        """Waits while the clients' kernel is still sending to it on connections that they have closed."""
+        sending = ["ss", "-Htn", "state", "fin-wait-1", "dst", self.address]
+        require(lambda: not output(*sending), "closed connections are still sending")
 
 
 class Network:
-    def __init__(self, directory: Path, rtt_ms: float) -> None:
+    def __init__(self, directory: Path, rtt_ms: float, can_pause: bool = False) -> None:
         self.is_delayed, self.count = rtt_ms > 0, 0
+        self.clocks_library = clocks.build(directory) if can_pause else None
         # The names of the namespaces are then seen only by this trial.
         Path("/run/netns").mkdir(exist_ok=True)
         output("mount", "-t", "tmpfs", "none", "/run/netns")
@@ -84,7 +88,7 @@ class Network:
 
     def add_host(self) -> Host:
         self.count += 1
-        host = Host(self.count)
+        host = Host(self.count, self.clocks_library)
         if self.is_delayed:
             configure("router", f"rule add iif {host.name} to 10.79.0.0/16 lookup 1")
         return host

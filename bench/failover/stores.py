@@ -180,6 +180,9 @@ class Valkey(Store):
         """Whether a sentinel sees its peers, and two replicas that it could promote."""
         try:
             with connect(sentinel) as redis:
+                # After its clock has been corrected, a sentinel takes no part in a failover for 30 seconds.
+                if "sentinel_tilt:0" not in (redis.ask("INFO", "sentinel") or ""):
+                    return False
                 for kind in "sentinels", "replicas":
                     rows = [redis.elements(redis.reply(kind)) for _ in range(redis.number("SENTINEL", kind, MASTER))]
                     words = {word for row in rows for value in row for word in (value or "").split(",")}
