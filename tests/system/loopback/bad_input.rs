@@ -148,7 +148,7 @@ fn another_protocol_version_or_cluster_is_refused_in_words() {
             ((7, 9), ClusterId(0), client, versions),
             ((1, 1), stranger, client, &of_another),
             ((9, 9), stranger, member, &of_another),
-            ((1, 1), ClusterId(0), member, "protocol versions 1..1 are asked for, 9..12 are spoken here"),
+            ((1, 1), ClusterId(0), member, "protocol versions 1..1 are asked for, 9..13 are spoken here"),
         ] {
             let hello = Hello { versions: version, ..Hello::new(role, cluster_id, Incarnation(0)) };
             // A peer that keeps dialing is told each time, and logged once.

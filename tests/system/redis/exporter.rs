@@ -184,7 +184,7 @@ fn what_gtstore_does_not_measure_is_refused_with_the_way_that_works() {
         let reply = client.ask(command);
         assert!(reply.starts_with("-ERR") && reply.contains(way), "{command}: {reply}");
     }
-    assert_eq!(client.ask("CONFIG GET appendfsync"), r#"["appendfsync", "everysec"]"#);
+    assert_eq!(client.ask("CONFIG GET appendfsync"), r#"["appendfsync", "always"]"#);
     assert_eq!(client.ask("CONFIG SET maxmemory 0"), "OK");
     let maxclients = info(&mut client, "clients", "maxclients");
     assert!(maxclients != "0" && client.ask("CONFIG GET maxclients").contains(&maxclients));

@@ -67,6 +67,14 @@ fn two_wiped_machines_found_nothing_and_the_survivor_can_go_on_alone() {
         let replace = machines.get(number).logged.after("run 'gtstore ");
         machines.ask(replace.split('\'').next().unwrap());
     }
+    wait_until("the loss to be accepted", || {
+        let health = String::from_utf8(machines.gtstore("health").stdout).unwrap();
+        if let Some(accept) = health.split('\'').find(|part| part.starts_with("gtstore keyspace accept-loss"))
+        {
+            machines.gtstore(accept.trim_start_matches("gtstore "));
+        }
+        health.contains("All is well").then_some(())
+    });
     machines.await_healthy(3);
     assert_eq!(machines.redis(1).ask("GET greeting"), r#""hello""#);
     assert!((1..=3).all(|number| machines.cluster_id(number) == cluster));
