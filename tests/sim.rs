@@ -61,6 +61,7 @@ sweeps! {
     a_flush_drops_no_write_that_follows_its_reply: Flushes, 0..10;
     a_listing_by_prefix_has_exactly_the_keys_with_it: Prefixes, 0..5;
     blocked_clients_are_served_soon_and_in_order: Waiters, 0..6;
+    a_write_that_was_given_up_replaces_no_newer_one: Late, 0..10;
     each_acknowledged_job_is_delivered_or_still_queued: Queues, 0..6;
     a_node_that_comes_back_from_an_orderly_stop_is_no_failure: Queues, 1170..1171;
     a_command_that_arrives_between_two_outages_may_run: Redis, 20815..20816;
@@ -242,7 +243,7 @@ catches! {
     bugs_of_eventual_keyspaces_are_caught: Eventual;
     bugs_of_strong_keyspaces_are_caught: Strong, Transactions, Leases;
     bugs_of_placements_are_caught: Placements;
-    bugs_of_the_redis_port_are_caught: Redis, Flushes, Prefixes, Waiters, Queues, Caches, Channels;
+    bugs_of_the_redis_port_are_caught: Redis, Flushes, Prefixes, Waiters, Late, Queues, Caches, Channels;
     bugs_under_troubles_are_caught: Troubles, Large, Overload;
     bugs_of_backups_and_erasures_are_caught: Backups, Erasures;
     bugs_of_watches_and_mirrors_are_caught: Watches, Mirrors;

@@ -121,6 +121,16 @@ pub enum Delivery {
     Unknown,
 }
 
+/// The connections on which a request from before a node's outage could still arrive, and would pass for a new one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Unheard {
+    /// Those of HTTP that wait for a request or its rest. One whose request is in its socket stays, because the
+    /// server knows how long it has stood still.
+    IdleHttp,
+    /// Those of HTTP whose request the ports have not got, and those of Redis that the ports have not been told of.
+    All,
+}
+
 /// What to do with a Redis client's further bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Flow {

@@ -164,8 +164,8 @@ pub(crate) const HISTORY_FILE_BYTES_MAX: u64 = 32 << 20;
 /// The largest history file of events, in bytes. It fits about twice as many events as are kept.
 pub(crate) const HISTORY_EVENT_FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// For how long after the start of recovery Redis connections are left waiting. Most restarts end sooner, and their
-/// clients see no error.
-pub(crate) const RECOVERY_REDIS_WAIT: Duration = Duration::from_secs(1);
+/// For how long after the start of recovery Redis connections and HTTP writes are left waiting. Most restarts end
+/// sooner, and their clients see no error.
+pub(crate) const RECOVERY_WAIT: Duration = Duration::from_secs(1);
 /// The pause between two closings of the Redis connections that wait during a longer recovery.
 pub(crate) const RECOVERY_REDIS_LOOK: Duration = Duration::from_millis(20);

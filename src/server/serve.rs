@@ -185,7 +185,7 @@ impl Server {
                 Output::RelayedResponse { conn, request, message } => {
                     net.send(conn, request, &*message);
                 }
-                Output::CloseUnheard => net.close_unheard(),
+                Output::CloseUnheard(unheard) => net.close_unheard(unheard),
                 Output::Watched { name: (conn, id), message } => drop(net.send(conn, id, &message)),
                 Output::Direct(line, order) => ports.direct_conns.carry_out(net, line, order),
                 Output::Link(link) => drop(ports.watch_conn.as_mut().map(|conn| conn.carry_out(net, link))),

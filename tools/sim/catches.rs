@@ -121,6 +121,8 @@ pub const CATCHES: &[Catch] = &[
     bug(LevelWithoutEpoch, Upgrades, 0, "the upgrade was not finished"),
     bug(TableBeforeManifest, Upgrades, 0, "the older release would accept"),
     bug(GuardOnlyChanges, Redis, 28, ""),
+    bug(IgnoreAbsence, Late, 0, "fell back"),
+    bug(LapseAfterStall, Late, 0, "has let its client go"),
     bug(KeepClientsAfterLapse, Redis, 11, "contradicts Failed"),
     bug(KeepEndedScript, Redis, 0, ""),
     bug(IgnoreGuard, Redis, 0, ""),

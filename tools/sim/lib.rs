@@ -83,7 +83,7 @@ pub use strong::{Excuse, Recorder, StrongReport};
 pub use transactions::TransactionReport;
 pub use trouble::{
     FullReport, LARGE_COUNT, TROUBLE_COUNT, run_backups, run_caches, run_erasure, run_full, run_large,
-    run_mirror, run_queues, run_trouble, run_waiters, run_watches, trouble_journal,
+    run_late, run_mirror, run_queues, run_trouble, run_waiters, run_watches, trouble_journal,
 };
 pub use users::run_users;
 pub use weather::{Fault, LeftOut};

@@ -5,8 +5,8 @@ use crate::overload::overload;
 use crate::{
     CrashSettings, LEASING_SEEDS, LeftOut, PLACING_SEEDS, RESIZING_SEEDS, Settings, crash_sweep, flip_sweep,
     insist, run, run_backups, run_caches, run_channels, run_erasure, run_flushes, run_full, run_large,
-    run_managers, run_mirror, run_prefixes, run_queues, run_redis, run_rights, run_trouble, run_users,
-    run_waiters, run_watches,
+    run_late, run_managers, run_mirror, run_prefixes, run_queues, run_redis, run_rights, run_trouble,
+    run_users, run_waiters, run_watches,
 };
 use gtstore_protocol::mutant::Planted;
 
@@ -35,6 +35,7 @@ pub enum Scenario {
     Flushes,
     Prefixes,
     Waiters,
+    Late,
     Queues,
     Caches,
     /// Disks and memory that fill up, under native clients and under Redis clients.
@@ -77,6 +78,7 @@ impl Scenario {
             Self::Flushes => run_flushes(seed, planted),
             Self::Prefixes => run_prefixes(seed, planted),
             Self::Waiters => run_waiters(seed, planted),
+            Self::Late => run_late(seed, planted),
             Self::Queues => run_queues(seed, planted),
             Self::Caches => run_caches(seed, planted),
             Self::Full | Self::FullRedis => {
@@ -143,6 +145,7 @@ impl Scenario {
             Self::Flushes => " --flushes",
             Self::Prefixes => " --prefixes",
             Self::Waiters => " --waiters",
+            Self::Late => " --late",
             Self::Queues => " --queues",
             Self::Caches => " --caches",
             Self::Full => " --full",

@@ -48,6 +48,7 @@ impl Node {
                 if let Err(refusal) = self.on_peer(requester, from, message) {
                     self.env.base.reply(requester, refusal);
                 }
+                self.env.peers.callers.note_call(from, now);
             }
             Input::PeerReply { from, request, message } => self.on_peer_reply(from, request.into(), message),
             Input::LinkUp { peer, lane } => self.on_link_up(peer, lane),
@@ -83,6 +84,9 @@ impl Node {
         let message = match Request::at_node(&message) {
             Request::Data(time_left, request) => {
                 let (to, deadline) = self.admit(requester, time_left);
+                let is_late =
+                    self.silences.has_just_lapsed && to.is_port() && request.borrowed().write.is_some();
+                let deadline = if is_late { Err(Rejection::Expired) } else { deadline };
                 return self.requests.check_and_begin(to, request, deadline, &Loaded::new(), &mut self.env);
             }
             Request::Contact => self.contact(),
@@ -345,6 +349,7 @@ impl Node {
             PeerRequest::Gossip { rumors } => self.on_gossip(requester, &rumors),
             PeerRequest::Post(post) => self.channels.on_post(requester, from, *post, &mut self.env),
             PeerRequest::AskAccess(asking) => self.lend_access(requester, from, asking),
+            PeerRequest::Absent(absence) => self.hear_of_absences(&[absence]),
             PeerRequest::AskRedisAddr => {
                 let (redis, sentinel) = (base.options.redis_addr.clone(), base.options.sentinel_addr.clone());
                 let reply = match base.view.level() >= Level::TWELVE {
@@ -398,10 +403,8 @@ impl Node {
                 self.learn_fence(&heartbeat);
                 self.env.peers.compare_epoch(from, heartbeat.vitals.epoch, &mut self.env.base);
             }
-            ClusterReply::Heard { node, ms_ago } => {
-                self.env.peers.told_of(node, from, ms_ago);
-                self.notice_news_of(node);
-            }
+            ClusterReply::Absences(absences) => self.hear_of_absences(&absences),
+            ClusterReply::Heard { node, ms_ago } => self.env.peers.told_of(node, from, ms_ago),
             ClusterReply::Gossip { rumors } => {
                 self.hear_rumors(&rumors);
                 self.note_informed(from, &rumors);
@@ -409,6 +412,7 @@ impl Node {
             ClusterReply::Access(list) => self.borrow_access(&list),
             ClusterReply::Time { asked, wall } => {
                 self.env.peers.note_clock(from, asked, wall, self.env.now());
+                self.notice_answer_of(from, asked);
             }
             ClusterReply::ClusterTime { asked, bounds } => {
                 self.env.peers.note_round_trip(from, asked, self.env.base.now.mono);
@@ -497,6 +501,7 @@ impl Node {
     }
 
     fn on_turn_end(&mut self, is_calm: bool) {
+        self.settle_doubt();
         if self.env.peers.incarnations.note_fence(self.env.replica.fence()) {
             self.store_incarnations();
         }

@@ -46,10 +46,8 @@ impl Node {
     #[must_use]
     pub fn serving_leader_of(&self, shard: Shard) -> Option<NodeId> {
         let (env, me, majority) = (&self.env, self.env.me(), self.env.base.view.majority(shard));
-        // Requests leave a silent leader sooner than clients may. It must be sure to close their old connections.
-        let is_slow = |&node: &NodeId| {
-            env.peers.may_be_slow(node, env.now()) && !env.is_planted(Mutant::NameBeforeLapse)
-        };
+        // Clients leave a silent leader later than requests do, because they must connect anew to do so.
+        let is_slow = |&node: &NodeId| env.peers.may_be_slow(node, env.now());
         let leader = env.leader_of(shard).filter(is_slow).or_else(|| env.acting_leader_of(shard))?;
         // If even the best owner is apart, only this node's own links show whether somebody can lead.
         let must_lead = leader == me || env.fitness(leader, None) == Fitness::Apart;

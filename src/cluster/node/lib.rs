@@ -512,7 +512,7 @@ impl Machine for Node {
             Some(self.report_at.min(self.env.peers.schedule.wake()).min(self.upkeep.wake())),
             self.env.base.pending.next_wake(),
             self.engine().deadline(),
-            self.silences.review_at,
+            self.silences.deadline(),
             self.drain.look_at,
             self.failovers.deadline(),
             self.winding.deadline(),

@@ -78,7 +78,7 @@ impl Node {
     pub(super) fn hear(&mut self, peer: NodeId) {
         let (now, before) = (self.env.now(), self.env.peers.health(peer));
         let was_silent = self.env.peers.hear(peer, now);
-        self.notice_news_of(peer);
+        self.notice_reply_of(peer);
         if was_silent && before > Health::Suspected {
             log::info!("node {peer} answers again");
             self.upkeep.transfers.stream(&mut self.env);
@@ -118,6 +118,10 @@ impl Node {
             let (reaped, epoch) = (replica.reaped_stamp(), base.view.epoch());
             let (lives, is_sound) = (replica.incarnations_for(peer), replica.is_sound_for(peer, &base.view));
             let notify = self.channels.notify();
+            let absences = Vec::from_iter(peers.absences.open());
+            if !absences.is_empty() {
+                base.reply(requester, ClusterReply::Absences(absences));
+            }
             base.reply(
                 requester,
                 ClusterReply::Introduced(Introduction {
@@ -154,6 +158,7 @@ impl Node {
         let &Introduction { lives: ref named, missed, common, is_sound, reaped, epoch, notify } =
             introduction;
         self.notice_restart(peer, named);
+        self.notice_answer_of(peer, self.env.now());
         let env = &mut self.env;
         if let Some(present) = named.first().filter(|_| env.peers.is_unmet(peer)) {
             env.peers.callers.meet(peer, present.life, &mut env.base.out);
@@ -195,6 +200,9 @@ impl Node {
     }
 
     pub(super) fn on_probe(&mut self, requester: Requester, peer: NodeId, epoch: Epoch) {
+        if self.env.peers.callers.has_link(peer, requester.conn) {
+            self.env.peers.absences.close(peer);
+        }
         self.env.peers.compare_epoch(peer, epoch, &mut self.env.base);
         self.env.base.reply(requester, ClusterReply::Alive(self.heartbeat()));
     }
@@ -252,6 +260,7 @@ impl Node {
             Health::Down => log::warn!("node {peer} is down: no node that was asked hears it"),
             Health::Up | Health::Suspected => {}
         }
+        self.miss_if_down(peer);
         if self.has_lost_most_owners() {
             self.note_absence();
         }

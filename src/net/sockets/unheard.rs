@@ -7,20 +7,19 @@ use super::conn::{Conn, Phase};
 use super::listener::Speaks;
 use super::web_state::State;
 use super::{Net, NetEvent, RedisEvent};
+use gtstore_protocol::transport::Unheard;
 use gtstore_protocol::types::ConnId;
 
 impl Net {
-    /// Closes the Redis connections that the caller has not been told of, wherever they are between their first packet
-    /// and that event. Closes the HTTP connections that wait for a request or its rest.
-    ///
-    /// An HTTP request that is in its socket already stays. The caller knows whether it has waited there for too long.
-    pub fn close_unheard(&mut self) {
+    /// Closes the connections that `unheard` names, wherever they are after their first packet.
+    pub fn close_unheard(&mut self, unheard: Unheard) {
+        let is_all = unheard == Unheard::All;
         for index in 0..self.listeners.len() {
             let speaks = self.listeners[index].speaks;
-            if speaks == Speaks::Http {
+            if speaks == Speaks::Http && !is_all {
                 self.accept_all(index);
             }
-            if speaks != Speaks::Frames {
+            if speaks == Speaks::Http || (is_all && speaks != Speaks::Frames) {
                 self.listen_anew(index);
             }
         }
@@ -29,9 +28,10 @@ impl Net {
             _ => None,
         });
         let is_securing = |conn: &Conn| matches!(conn.phase, Phase::Redis(_)) && !conn.stream.is_settled();
-        let unknown: Vec<ConnId> = accepted.chain(self.conns_that(is_securing)).collect();
+        let unknown: Vec<ConnId> = accepted.chain(self.conns_that(is_securing)).filter(|_| is_all).collect();
         unknown.into_iter().for_each(|conn| self.close(conn));
-        for conn in self.conns_that(Conn::awaits_http_request) {
+        for conn in self.conns_that(|conn| conn.awaits_http_request() && (is_all || !conn.has_unread_bytes()))
+        {
             self.later(|net, events| net.lose(conn, "this node has been out of touch".to_owned(), events));
         }
     }
@@ -45,6 +45,9 @@ impl Conn {
     fn awaits_http_request(&self) -> bool {
         matches!(&self.phase, Phase::Web(web) if matches!(web.state, State::Listens | State::Knocks { .. }))
             && self.queued() == 0
-            && !self.stream.socket.peek(&mut [0]).is_ok_and(|count| count > 0)
+    }
+
+    fn has_unread_bytes(&self) -> bool {
+        self.stream.socket.peek(&mut [0]).is_ok_and(|count| count > 0)
     }
 }

@@ -87,6 +87,16 @@ pub fn answer_while_recovering(request: &Request) -> Option<Response> {
     Some(Response { head_only: request.method == Method::Head, closes: !request.keeps, ..response })
 }
 
+/// The response to a write during a long replay of the log; `None` for a read. The write's client may have given it up
+/// by the time at which it could run.
+#[must_use]
+pub fn refuse_while_recovering(request: &Request) -> Option<Response> {
+    let text = "this node is reading its log back: nothing was done; ask another node, or ask again";
+    let response =
+        || Response { closes: !request.keeps, ..super::problem::problem(503, "stood_still", text) };
+    (!matches!(request.method, Method::Get | Method::Head | Method::Options)).then(response)
+}
+
 fn ok() -> Response {
     Response::new(200, "text/plain; charset=utf-8", "ok\n")
 }

@@ -95,7 +95,7 @@ mod upload;
 mod watch;
 
 pub use admin::AccessOrder;
-pub use checkup::answer_while_recovering;
+pub use checkup::{answer_while_recovering, refuse_while_recovering};
 pub use compat::{Compat, Role};
 pub use cors::Origins;
 pub use guard::Hosts;

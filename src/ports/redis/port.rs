@@ -4,10 +4,10 @@ use super::run::{Local, Runner, id_of};
 use super::session::{Host, Sessions};
 use super::settle::{Returned, Settler};
 use crate::limits::REDIS_REPLACED_KEYS_MIN;
-use gtstore_node::limits::LAPSE_MS;
 use gtstore_node::{Isolation, KeyCount, Lapses, Node, NodeFigures, RedisPorts};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
+use gtstore_protocol::transport::Unheard;
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
 use gtstore_protocol::wire::local::LocalRequest;
 use gtstore_values::events::Classes;
@@ -24,8 +24,10 @@ pub struct Port {
     usage: Usage,
     /// The node's lapses on which the port has acted; `None` before its first turn.
     lapses: Option<Lapses>,
-    /// Set when the node has had an outage, until the service has told the sockets.
-    pub(crate) had_outage: bool,
+    /// The connections that the sockets must close because of those, until the service has told them.
+    pub(crate) unheard: Option<Unheard>,
+    /// Whether the port waits for the node to get over a doubt.
+    is_held: bool,
     settler: Settler,
     /// What the node was last told of whether this port has loans to settle.
     is_lending: bool,
@@ -52,7 +54,8 @@ impl Port {
             replaced_keys_min: REDIS_REPLACED_KEYS_MIN,
             usage,
             lapses: None,
-            had_outage: false,
+            unheard: None,
+            is_held: false,
             settler: Settler::default(),
             is_lending: false,
             seen_delay: Instant::default(),
@@ -61,11 +64,12 @@ impl Port {
 
     /// Lets sessions and runner go on until they have a request for the node, or nothing is left to do.
     pub fn advance(&mut self, now: Now, node: &Node) -> Option<LocalRequest> {
-        if node.is_review_due(now.mono) {
-            return None;
-        }
         if let Some(before) = self.lapses.replace(node.lapses()).filter(|&before| before != node.lapses()) {
-            self.on_lapse(now.mono, node, before.outages != node.lapses().outages);
+            self.on_lapse(node, before.outages != node.lapses().outages);
+        }
+        self.is_held = node.is_in_doubt(now.mono);
+        if self.is_held {
+            return None;
         }
         if std::mem::replace(&mut self.seen_delay, node.last_delay()) != node.last_delay()
             && let Some(request) = self.on_delay(now.mono, node)
@@ -104,15 +108,13 @@ impl Port {
         }
     }
 
-    /// Lets the clients go after a lapse of the node, and stops their commands. Without an outage the clients have been
-    /// heard all along, so that is needed only if a write has waited for long.
+    /// Lets the clients go after a lapse of the node, and stops their commands. A mere doubt concerns only HTTP.
     #[cold]
-    fn on_lapse(&mut self, now: Instant, node: &Node, is_outage: bool) {
-        let has_waited = self.runner.oldest_write().is_some_and(|since| since.after_ms(LAPSE_MS) <= now);
-        if !is_outage && (!has_waited || node.is_planted(Mutant::RunAfterReunion)) {
+    fn on_lapse(&mut self, node: &Node, is_outage: bool) {
+        self.unheard = self.unheard.max(Some(if is_outage { Unheard::All } else { Unheard::IdleHttp }));
+        if !is_outage {
             return;
         }
-        self.had_outage |= is_outage;
         if !node.is_planted(Mutant::KeepClientsAfterLapse) {
             self.sessions.let_clients_go();
             self.settler.doubt_releases();
@@ -160,6 +162,7 @@ impl Port {
         })
     }
 
+    /// When the port has work. While it is held, the node's deadline stands for its own.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.sessions
             .deadline()
@@ -167,6 +170,7 @@ impl Port {
             .chain(self.runner.deadline())
             .chain(self.settler.deadline())
             .min()
+            .filter(|_| !self.is_held)
     }
 }
 

@@ -42,7 +42,7 @@ use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::secret::Secret;
-use gtstore_protocol::transport::{Delivery, NetEvent, RedisEvent, Unsent};
+use gtstore_protocol::transport::{Delivery, NetEvent, RedisEvent, Unheard, Unsent};
 use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::activity::ActivityReply;
@@ -123,9 +123,8 @@ pub enum Output {
     Client(client::Output),
     /// Pass a request of the gateway on to the node or manager. Its connection is [`gateway::OWN`].
     Ask(Question),
-    /// The node has had an [outage](gtstore_node::Lapses::outages). Close the connections of Redis and HTTP from before
-    /// it that the service does not know of, or on which it awaits a request.
-    CloseUnheard,
+    /// The node has been [out of touch](gtstore_node::Lapses). Close these connections from before that.
+    CloseUnheard(Unheard),
     /// Send this reply in the same way as a reply of the node or manager.
     Reply { conn: ConnId, request: RequestId, message: ClientReply },
 }
@@ -410,8 +409,7 @@ impl Service {
     /// Sends the watches' batches, and passes the logins of Redis sessions to the authenticator. [`flush`](Self::flush)
     /// must be called next.
     pub fn end_turn(&mut self, cx: &mut Context<'_>) {
-        let had_outage = self.redis.as_mut().is_some_and(|redis| std::mem::take(&mut redis.had_outage));
-        cx.out.extend(had_outage.then_some(Output::CloseUnheard));
+        cx.out.extend(self.redis.as_mut().and_then(|redis| redis.unheard.take()).map(Output::CloseUnheard));
         self.reply_to_watches(cx);
         self.reply_to_visits(cx);
         let logins: Vec<_> = self.redis.iter_mut().flat_map(|redis| redis.sessions.take_logins()).collect();

@@ -18,3 +18,5 @@ pub const FENCE_GRACE_MS: u64 = 400;
 /// How long a flush, deletion or rename waits for the nodes to receive the table that closes the keyspace to writes, or
 /// that replaces it, in milliseconds. It is below the five seconds after which many clients give up.
 pub const FENCE_WAIT_MS: u64 = 4000;
+/// The most absences of one node that another remembers. Only those of the latest outage still matter.
+pub const ABSENCES_KEPT_MAX: usize = 8;

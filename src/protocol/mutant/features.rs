@@ -212,12 +212,24 @@ macro_rules! with_feature_bugs {
         RetryAfterLapse,
         /// After such a lapse, the node still runs or forwards the writes that its ports had given it before.
         RunAfterLapse,
-        /// A Redis command that has waited for the owners of its keys runs when they are back, however late that is.
-        RunAfterReunion,
+        /// A node keeps its clients although it is told that the others have gone on without it.
+        IgnoreAbsence,
+        /// A node that has replaced a leader does not declare it absent.
+        KeepReplacedLeader,
+        /// A leader that writes without a silent peer does not declare it absent.
+        KeepBypassedPeer,
+        /// A peer that is found to be down is not declared absent.
+        KeepDownPeer,
+        /// A node goes on serving the links that an absent peer had dialed before.
+        ServeAbsentPeer,
+        /// A node does not tell its other peers of an absence.
+        KeepAbsenceToSelf,
+        /// A node closes its Redis clients after a stall, although no peer has missed it.
+        LapseAfterStall,
+        /// The Redis port goes on after a stall before the peers have said whether they have missed the node.
+        ServeInDoubt,
         /// A leader runs a transaction that has waited in a peer's link through an outage.
         RunLateTransaction,
-        /// A sentinel names another master so soon that the old one may come back without having closed its clients.
-        NameBeforeLapse,
         /// A sentinel names a master although no majority of that master's fellow owners is in reach.
         NameWithoutMajority,
         /// Keyspace events are sent although their proposal has failed.

@@ -1,12 +1,13 @@
 //! Answers `/healthz` and `/readyz` while the node reads its log back, which can take minutes.
 //!
 //! A thread borrows the sockets for that time. Every other HTTP request is kept for the first turn of the event loop,
-//! which checks its login. Native connections wait in their accept queue. Redis connections wait only briefly, and are
-//! then closed, so that a Sentinel client asks another node.
+//! which checks its login. Native connections wait in their accept queue. Redis connections and HTTP writes wait only
+//! briefly, and are then turned away, so that none runs after its client has gone on at another node.
 
-use crate::limits::{RECOVERY_REDIS_LOOK, RECOVERY_REDIS_WAIT};
+use crate::limits::{RECOVERY_REDIS_LOOK, RECOVERY_WAIT};
 use gtstore_net::sockets::{AuthEvent, Net, NetEvent};
-use gtstore_ports::gateway::answer_while_recovering;
+use gtstore_ports::gateway::{answer_while_recovering, refuse_while_recovering};
+use gtstore_protocol::http::Response;
 use gtstore_protocol::types::ConnId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,9 +50,6 @@ fn answer(net: &mut Net, is_over: &AtomicBool) -> Result<Vec<NetEvent>, String> 
     let (mut kept, mut events) = (BTreeMap::<ConnId, NetEvent>::new(), Vec::new());
     let began = Instant::now();
     while !is_over.load(Ordering::SeqCst) {
-        if began.elapsed() >= RECOVERY_REDIS_WAIT {
-            net.close_waiting_redis();
-        }
         net.poll(Some(RECOVERY_REDIS_LOOK), &mut events)
             .map_err(|error| format!("cannot poll sockets: {error}"))?;
         for event in events.drain(..) {
@@ -75,7 +73,21 @@ fn answer(net: &mut Net, is_over: &AtomicBool) -> Result<Vec<NetEvent>, String> 
                 | NetEvent::Woken => {}
             }
         }
+        if began.elapsed() >= RECOVERY_WAIT {
+            net.close_waiting_redis();
+            kept.retain(|&conn, event| {
+                refusal_of(event).map(|response| net.respond(conn, &response)).is_none()
+            });
+        }
         net.flush();
     }
     Ok(kept.into_values().collect())
+}
+
+fn refusal_of(event: &NetEvent) -> Option<Response> {
+    match event {
+        NetEvent::Asked { request: Ok(request), .. }
+        | NetEvent::Authenticator(AuthEvent::Head { request, .. }) => refuse_while_recovering(request),
+        _ => None,
+    }
 }

@@ -46,9 +46,9 @@ use gtstore_protocol::wire::hello::Opening;
 use gtstore_protocol::wire::manager::{ManagerToNode, NodeToManager};
 use gtstore_protocol::wire::operator::{OperatorReply, OperatorRequest};
 use gtstore_protocol::wire::peer::{
-    ClusterReply, CompareReply, Exception, FenceReply, FenceRequest, FenceStep, FenceVerdict, FinishedRound,
-    Heartbeat, Introduction, Listed, PeerReply, PeerRequest, Place, Question, Questions, ReadReply,
-    ReapCandidate, ReapReply, Records, Refusal, RoundId, Tenure, TimeLeft, TransferRole,
+    Absence, ClusterReply, CompareReply, Exception, FenceReply, FenceRequest, FenceStep, FenceVerdict,
+    FinishedRound, Heartbeat, Introduction, Listed, PeerReply, PeerRequest, Place, Question, Questions,
+    ReadReply, ReapCandidate, ReapReply, Records, Refusal, RoundId, Tenure, TimeLeft, TransferRole,
 };
 use gtstore_protocol::wire::relay::{RelayReply, RelayRequest};
 use gtstore_protocol::wire::watch::{WatchReply, WatchRequest};
@@ -215,6 +215,7 @@ family!(PeerRequest {
     Post,
     AskRedisAddr,
     AskAccess,
+    Absent,
     Down,
     AskClusterTime,
     Usage,
@@ -251,6 +252,7 @@ family!(
     Reap(ReapReply: Agreed, FenceRaised),
     Cluster(
         ClusterReply: Introduced,
+        Absences,
         Posted,
         Alive,
         Heard,

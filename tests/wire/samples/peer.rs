@@ -150,6 +150,7 @@ pub(super) fn requests() -> Vec<(&'static str, PeerRequest)> {
         ("", PeerRequest::AskAfter { node: NodeId(26) }),
         ("", PeerRequest::AskRedisAddr),
         ("", PeerRequest::AskAccess("versions".into())),
+        ("", PeerRequest::Absent(ABSENCE)),
         ("", PeerRequest::Down { nodes: vec![NodeId(7), NodeId(300)], hops: 15 }),
         ("", PeerRequest::AskClusterTime(Instant(5_000_001))),
         (
@@ -261,6 +262,7 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
             }),
         ),
         ("", PeerReply::Cluster(ClusterReply::Access("list".into()))),
+        ("", PeerReply::Cluster(ClusterReply::Absences(vec![ABSENCE]))),
         ("", PeerReply::Cluster(ClusterReply::RedisAddr(Some("host:7379".to_owned())))),
         (
             "",
@@ -371,6 +373,9 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
         ("full", PeerReply::Refused(Refusal::Full)),
     ]
 }
+
+const ABSENCE: Absence =
+    Absence { node: NodeId(3), life: Incarnation(85), by: NodeId(260), at: Instant(90_000) };
 
 fn forward(request: DataRequest, relays: bool) -> PeerRequest {
     PeerRequest::Forward {

@@ -39,7 +39,7 @@ const VARIANTS: [(&str, &str); 8] = [
 ];
 
 /// The flags that choose another scenario.
-const SCENARIOS: [(&str, &str); 19] = [
+const SCENARIOS: [(&str, &str); 20] = [
     (
         "redis",
         "Send Redis pipelines, MULTI, WATCH, scripts and stream commands under faults. Each write must apply at most \
@@ -58,6 +58,11 @@ const SCENARIOS: [(&str, &str); 19] = [
         "waiters",
         "Block Redis clients. Without faults they must be served at once and in order. Under faults no element may \
          be lost or delivered twice.",
+    ),
+    (
+        "late",
+        "Freeze a machine or split the nodes, so that Redis and HTTP clients give a write up and go on elsewhere. That \
+         write must never replace their newer one.",
     ),
     (
         "queues",

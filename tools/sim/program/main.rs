@@ -19,7 +19,7 @@ use gtstore_server::console::say;
 use gtstore_sim::catches::name_of;
 use gtstore_sim::{
     LeftOut, OPS, Settings, run_backups, run_caches, run_channels, run_erasure, run_flushes, run_large,
-    run_mirror, run_prefixes, run_queues, run_rights, run_users, run_waiters, run_watches,
+    run_late, run_mirror, run_prefixes, run_queues, run_rights, run_users, run_waiters, run_watches,
 };
 use signal_hook::consts::SIGPIPE;
 use std::ops::Range;
@@ -104,7 +104,7 @@ fn main() -> ExitCode {
 }
 
 /// The options that each choose another kind of run.
-const MODES: [&str; 21] = [
+const MODES: [&str; 22] = [
     "crash",
     "full",
     "redis",
@@ -118,6 +118,7 @@ const MODES: [&str; 21] = [
     "channels",
     "large",
     "waiters",
+    "late",
     "queues",
     "caches",
     "managers",
@@ -155,6 +156,7 @@ fn run(matches: &Matches) -> Result<bool, String> {
         asked if has("channels") => scenarios::plain(&asked, "channels", run_channels),
         asked if has("large") => scenarios::plain(&asked, "large", run_large),
         asked if has("queues") => scenarios::plain(&asked, "queues", run_queues),
+        asked if has("late") => scenarios::plain(&asked, "late", run_late),
         asked if has("waiters") => scenarios::plain(&asked, "waiters", run_waiters),
         asked if has("caches") => scenarios::plain(&asked, "caches", run_caches),
         asked if has("managers") => scenarios::managers(&asked),

@@ -292,7 +292,8 @@ impl Pipeline {
         }
         world.disconnect(self.conn);
         // Bytes from an earlier outage have arrived when that ended, while the client still waited for them.
-        let is_in_network = outage.since_us <= self.sent_us;
+        // A node that has stood still keeps its clients unless its peers have missed it, which `--late` checks.
+        let is_in_network = outage.since_us <= self.sent_us && !outage.is_stall;
         self.lose(if is_in_network { 0 } else { self.sent_bytes })
     }
 

@@ -17,6 +17,7 @@
 //! | `mirror/` | a mirror and its promotion under faults, with seeds of their own |
 //! | `full/` | disks and memory that fill up, with seeds of their own |
 //! | `queues` | workers that pop jobs, with seeds of their own |
+//! | `late` | clients that give a write up and go on at another node, with seeds of their own |
 //! | `waiters` | blocked Redis clients, with seeds of their own |
 //! | `caches` | Redis clients that cache what they read, with seeds of their own |
 //! | `watch/` | watches under faults, with seeds of their own |
@@ -29,6 +30,7 @@ mod clocks;
 mod erasure;
 mod full;
 mod large;
+mod late;
 mod mirror;
 mod queues;
 mod slowness;
@@ -43,6 +45,7 @@ pub use caches::run_caches;
 pub use erasure::run_erasure;
 pub use full::{FullReport, run_full};
 pub use large::{LARGE_COUNT, run_large};
+pub use late::run_late;
 pub use mirror::run_mirror;
 pub use queues::run_queues;
 pub use waiters::run_waiters;

@@ -17,7 +17,6 @@ use gtstore_access::PasswordHash;
 use gtstore_access::audit::Entry;
 use gtstore_engine::testing::Rng;
 use gtstore_node::io::Input;
-use gtstore_node::{Lapses, Node};
 use gtstore_ports::auth::{self, Authenticator, Checker};
 use gtstore_ports::gateway::{self, Compat, Gateway, Hosts, Origins};
 use gtstore_ports::redis::session::{self, ConnAction, Order, Sessions};
@@ -63,7 +62,7 @@ pub(crate) struct Ports {
     service: Service,
     is_used: bool,
     /// The node's lapses at the end of the ports' last turn.
-    lapses: Option<Lapses>,
+    lapses: Option<u64>,
     /// The events of clients' connections for the next turn.
     pub(super) events: Vec<NetEvent>,
     /// The requests that the service has passed on, and that the node has not got yet.
@@ -172,8 +171,12 @@ impl World {
     }
 
     /// The lapses that a node's ports have acted on, or that precede their first turn.
-    pub(super) fn lapses_of_ports(&self, proc: ProcId) -> Option<Lapses> {
-        self.procs[proc.0].ports.as_ref()?.lapses.or_else(|| self.node(proc).map(Node::lapses))
+    pub(super) fn lapses_of_ports(&self, proc: ProcId) -> Option<u64> {
+        self.procs[proc.0].ports.as_ref()?.lapses.or_else(|| self.lapses_of(proc))
+    }
+
+    pub(super) fn lapses_of(&self, proc: ProcId) -> Option<u64> {
+        self.node(proc).map(|node| node.lapses().outages)
     }
 
     fn used_ports(&mut self, proc: ProcId) -> Option<&mut Ports> {
@@ -274,7 +277,7 @@ impl World {
             return;
         }
         self.call_service(proc, Service::end_turn);
-        let (lapses, now) = (self.node(proc).map(Node::lapses), self.procs[proc.0].now(self.now_us));
+        let (lapses, now) = (self.lapses_of(proc), self.procs[proc.0].now(self.now_us));
         let Some(ports) = &mut self.procs[proc.0].ports else { return };
         ports.lapses = lapses;
         let mut closed = Vec::new();
@@ -337,8 +340,9 @@ impl World {
                     ports.questions.push_back(Input::Client { conn, request, message });
                 }
             }
-            // The gateway's own connections to other servers are not simulated, and neither are accept queues.
-            Output::Client(_) | Output::CloseUnheard => {}
+            Output::CloseUnheard(_) => self.sockets.close_idle_http(proc),
+            // The gateway's own connections to other servers are not simulated.
+            Output::Client(_) => {}
             Output::Ask(_)
             | Output::Hash { .. }
             | Output::Reply { .. }

@@ -259,6 +259,7 @@ impl World {
             | PeerRequest::Post(_)
             | PeerRequest::AskRedisAddr
             | PeerRequest::AskAccess(_)
+            | PeerRequest::Absent(_)
             | PeerRequest::Down { .. }
             | PeerRequest::AskClusterTime(_)
             | PeerRequest::Poll { .. }

@@ -6,9 +6,8 @@
 use super::World;
 use crate::process::ProcId;
 use crate::resp;
-use gtstore_node::Lapses;
 use gtstore_protocol::certificate::Proof;
-use gtstore_protocol::http::Response;
+use gtstore_protocol::http::{self, Part, Response};
 use gtstore_protocol::transport::{AuthEvent, Delivery, NetEvent, RedisEvent};
 use gtstore_protocol::types::{ClientId, ClusterId, ConnId, Incarnation, RequestId};
 use gtstore_protocol::wire::Message;
@@ -48,7 +47,9 @@ pub(super) struct Socket {
     /// The incarnation of the process that has accepted the connection.
     life: u64,
     /// The lapses that the node's ports had acted on before the connection was opened.
-    lapses: Option<Lapses>,
+    lapses: Option<u64>,
+    /// Whether this is an HTTP connection whose request has not arrived yet.
+    is_idle_http: bool,
     pub(super) is_closed: bool,
     /// The Hello of a native client, until it is accepted.
     pub(super) hello: Option<Hello>,
@@ -102,6 +103,11 @@ impl Sockets {
         is_open.then(|| Proof { peer: peer_of(conn), is_encrypted: true, certificate: None })
     }
 
+    /// Closes a node's HTTP connections that wait for their requests.
+    pub(super) fn close_idle_http(&mut self, proc: ProcId) {
+        self.0.iter_mut().filter(|it| it.proc == proc && it.is_idle_http).for_each(|it| it.is_closed = true);
+    }
+
     fn get_mut(&mut self, conn: ConnId) -> Option<&mut Socket> {
         self.0.get_mut(conn.0.checked_sub(FIRST_CONN)? as usize)
     }
@@ -121,6 +127,7 @@ impl World {
             proc,
             life,
             lapses,
+            is_idle_http: false,
             is_closed: false,
             hello: None,
             is_backed_up: false,
@@ -129,6 +136,28 @@ impl World {
         };
         self.sockets.0.push(socket);
         ConnId(FIRST_CONN + self.sockets.0.len() as u64 - 1)
+    }
+
+    /// Opens an HTTP connection, which its node closes if it is out of touch before the request comes.
+    pub(crate) fn connect_http(&mut self, proc: ProcId) -> ConnId {
+        let conn = self.connect(proc);
+        self.use_ports(proc);
+        self.after(proc);
+        self.sockets.get_mut(conn).into_iter().for_each(|socket| socket.is_idle_http = true);
+        conn
+    }
+
+    /// Sends an HTTP request. `headers` are whole lines.
+    pub(crate) fn send_http(&mut self, conn: ConnId, method_and_target: &str, headers: &str, body: &str) {
+        let head =
+            format!("{method_and_target} HTTP/1.1\r\nHost: {}\r\nContent-Length: {}", BOUND.ip(), body.len());
+        let mut decoder = http::Decoder::default();
+        decoder.extend(format!("{head}\r\n{headers}\r\n{body}").as_bytes());
+        let Ok(Some(Part::Request(request))) = decoder.next_part() else {
+            return self.fatal.push(format!("the request {head:?} is malformed"));
+        };
+        self.sockets.get_mut(conn).into_iter().for_each(|socket| socket.is_idle_http = false);
+        self.raise(conn, NetEvent::Asked { conn, request: Ok(request) });
     }
 
     pub(crate) fn connect_redis(&mut self, proc: ProcId) -> ConnId {
@@ -249,7 +278,7 @@ impl World {
 
     /// Whether the node of a connection has had a lapse since it was opened, and so may close it.
     pub(crate) fn has_lapsed(&self, conn: ConnId) -> bool {
-        let now = self.node_of(conn).and_then(|proc| self.node(proc)).map(gtstore_node::Node::lapses);
+        let now = self.node_of(conn).and_then(|proc| self.lapses_of(proc));
         self.sockets.get(conn).is_some_and(|socket| now.is_some() && socket.lapses != now)
     }
 

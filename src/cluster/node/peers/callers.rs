@@ -7,7 +7,7 @@
 
 use crate::io::Output;
 use gtstore_protocol::limits::MEMBERS_MAX;
-use gtstore_protocol::types::{ConnId, Incarnation, NodeId};
+use gtstore_protocol::types::{ConnId, Incarnation, Instant, NodeId};
 use std::collections::BTreeMap;
 
 /// Most links, and most replaced incarnations, that are remembered for one peer. All but the latest have usually ended.
@@ -24,6 +24,8 @@ struct Caller {
     /// The peer's foreground links, each with the incarnation that it has named on that link.
     links: Vec<(ConnId, Incarnation)>,
     replaced: Vec<Incarnation>,
+    /// When the peer's last request came.
+    called_at: Instant,
 }
 
 impl Callers {
@@ -46,7 +48,7 @@ impl Callers {
     /// which count as replaced.
     pub fn meet(&mut self, peer: NodeId, life: Incarnation, out: &mut Vec<Output>) {
         self.hear(peer, life);
-        let Some(Caller { links, replaced }) = self.0.get_mut(&peer) else { return };
+        let Some(Caller { links, replaced, .. }) = self.0.get_mut(&peer) else { return };
         for (conn, other) in links.extract_if(.., |(_, named)| *named != life) {
             out.push(Output::Close(conn));
             replaced.push(other);
@@ -58,6 +60,29 @@ impl Callers {
     /// Records that `life` has answered at the peer's address, so it no longer counts as replaced.
     pub fn hear(&mut self, peer: NodeId, life: Incarnation) {
         self.0.entry(peer).and_modify(|caller| caller.replaced.retain(|&other| other != life));
+    }
+
+    /// Closes the links of one incarnation, which may dial again.
+    pub fn close(&mut self, peer: NodeId, life: Incarnation, out: &mut Vec<Output>) {
+        let Some(Caller { links, .. }) = self.0.get_mut(&peer) else { return };
+        out.extend(links.extract_if(.., |(_, named)| *named == life).map(|(conn, _)| Output::Close(conn)));
+    }
+
+    /// Whether a peer has introduced itself on this link, and this node has not closed the link since.
+    pub fn has_link(&self, peer: NodeId, conn: ConnId) -> bool {
+        self.0.get(&peer).is_some_and(|caller| caller.links.iter().any(|&(known, _)| known == conn))
+    }
+
+    /// Records a request of a peer that has introduced itself.
+    #[inline]
+    pub fn note_call(&mut self, peer: NodeId, now: Instant) {
+        if let Some(caller) = self.0.get_mut(&peer) {
+            caller.called_at = now;
+        }
+    }
+
+    pub fn called_at(&self, peer: NodeId) -> Instant {
+        self.0.get(&peer).map(|caller| caller.called_at).unwrap_or_default()
     }
 
     pub fn is_replaced(&self, peer: NodeId, life: Incarnation) -> bool {

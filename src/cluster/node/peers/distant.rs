@@ -203,6 +203,7 @@ fn is_about_the_cluster(message: &PeerRequest) -> bool {
             | PeerRequest::AskClusterTime(_)
             | PeerRequest::AskRedisAddr
             | PeerRequest::AskAccess(_)
+            | PeerRequest::Absent(_)
             | PeerRequest::FetchChanges { .. }
             | PeerRequest::PushChanges(_)
             | PeerRequest::PushTable(_)

@@ -14,6 +14,7 @@
 //! | [`schedule`] | when peers are next checked |
 //! | [`incarnations`] | each peer's last known incarnation, by which a restored directory is noticed |
 //! | [`callers`] | the links that peers have dialed, which a replaced process loses |
+//! | [`absences`] | the peers without which the cluster has gone on, which lose those links too |
 //! | [`hedges`] | peers' latencies, and when a read asks one owner more |
 //! | [`clocks`] | the cluster's time |
 //! | [`panel`] | whose clocks give it in a large cluster |
@@ -21,6 +22,7 @@
 //! | [`waiting`] | whether a request goes on waiting for a peer, and how one that is cut off is reached |
 //! | [`full_fallbacks`] | peers without room for hints |
 
+mod absences;
 mod busy;
 mod callers;
 mod clocks;
@@ -42,6 +44,7 @@ use super::base::Base;
 use super::identity::goes_on;
 use super::io::{Lane, Output};
 use crate::limits::{CLOCK_WATCH_MS, LINK_IDLE_MS, PROBE_MS};
+use absences::Absences;
 use callers::Callers;
 use clocks::Clocks;
 use distance::Distance;
@@ -82,6 +85,7 @@ pub struct Peers {
     notices: busy::Notices,
     pub incarnations: Incarnations,
     pub callers: Callers,
+    pub absences: Absences,
     pub hedges: Hedges,
     pub clocks: Clocks,
     pub schedule: Schedule,
@@ -245,6 +249,7 @@ impl Peers {
             tiers,
             incarnations,
             callers: Callers::default(),
+            absences: Absences::default(),
             hedges: Hedges::new(),
             clocks,
             schedule,
@@ -289,6 +294,7 @@ impl Peers {
         }
         self.hedges.follow(|node| self.peers.contains_key(&node));
         self.callers.follow(|node| self.peers.contains_key(&node) || node >= table.next_node);
+        self.absences.follow(|node| self.peers.contains_key(&node) || node == me);
     }
 
     /// Records that a link opened or closed. Returns whether the link is wanted.

@@ -74,7 +74,7 @@ impl Peers {
         self.peers.get(&node).is_some_and(|peer| peer.is_responsive(now))
     }
 
-    /// Whether a peer is well, or has been silent so briefly that it may come back without a [lapse](crate::lapse).
+    /// Whether a peer is well, or has left a probe unanswered for less than [`LAPSE_MS`].
     pub fn may_be_slow(&self, node: NodeId, now: Instant) -> bool {
         self.peers.get(&node).is_some_and(|peer| {
             let unresponsive_at = peer.liveness.unresponsive_at(peer.round_trip_ms());

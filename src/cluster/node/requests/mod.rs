@@ -307,10 +307,15 @@ impl Requests {
         }
     }
 
-    /// Keeps the writes of the Redis and HTTP ports from running, after a [lapse](crate::lapse). A write that has run
-    /// still gets its result, which may hold a popped element.
-    pub fn stop_writes_of_ports(&mut self, env: &mut Env) {
-        self.stop_writes(ReplyTo::is_port);
+    /// Keeps the writes of the HTTP port from running, when this node comes into [doubt](crate::lapse).
+    pub fn stop_writes_of_http(&mut self) {
+        self.stop_writes(|to| to.is_port() && !to.is_redis_port());
+    }
+
+    /// Keeps the writes of the ports from running after a [lapse](crate::lapse), and those of peers, which may have
+    /// been away too. A write that has run still gets its result, which may hold a popped element.
+    pub fn stop_writes_after_lapse(&mut self, env: &mut Env) {
+        self.stop_writes(|to| to.is_port() || matches!(to, ReplyTo::Forwarder(_)));
         self.strong.refuse_own_transactions();
         self.transactions.stop_writes_of_ports(&mut self.strong, env);
     }

@@ -69,7 +69,7 @@ impl From<Rejection> for NotBegun {
 impl ReplyTo {
     /// Whether the request is from this node's Redis or HTTP port. Its deadline is then not that of its real client,
     /// which may give up at any time.
-    pub(super) fn is_port(self) -> bool {
+    pub fn is_port(self) -> bool {
         matches!(
             self,
             ReplyTo::Client { requester: Requester { conn: local::CONN | local::HTTP_CONN, .. }, .. }

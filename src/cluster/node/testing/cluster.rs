@@ -84,6 +84,8 @@ pub struct Cluster {
     pub(crate) options: Options,
     now_ms: u64,
     links: BTreeSet<(u32, u32)>,
+    /// The links that their listeners have closed, until they are dialed again, and whether each dialer was told.
+    closed: BTreeMap<(u32, u32), bool>,
     in_flight: Vec<(Label, Input)>,
     is_held: fn(Label) -> bool,
     pub wires: Wires,
@@ -192,6 +194,7 @@ impl Cluster {
             options,
             now_ms: 1000,
             links,
+            closed: BTreeMap::new(),
             in_flight,
             is_held: |_| false,
             wires: Wires::default(),
@@ -394,6 +397,7 @@ impl Cluster {
         let before = std::mem::replace(&mut self.links, links.clone());
         self.in_flight.retain(|&((_, from, to), _)| from == to || links.contains(&(from, to)));
         self.wires.retain(|from, to| links.contains(&(from, to)));
+        self.closed.retain(|link, _| links.contains(link));
         for lane in [Lane::Foreground, Lane::Bulk] {
             before
                 .difference(&links)
@@ -407,14 +411,33 @@ impl Cluster {
 
     /// Delivers messages until only held ones are in flight. No time passes.
     pub fn settle(&mut self) {
-        while let Some(at) = self.in_flight.iter().position(|entry| !(self.is_held)(entry.0)) {
+        loop {
+            self.tell_of_closed_links();
+            let Some(at) = self.in_flight.iter().position(|entry| !(self.is_held)(entry.0)) else { return };
             let ((_, _, to), input) = self.in_flight.remove(at);
             self.tell(to, input);
         }
     }
 
+    /// Lets the dialers of closed links hear of that and dial again, once their packets get through.
+    fn tell_of_closed_links(&mut self) {
+        for (&(from, to), is_told) in &mut self.closed {
+            let is_cut = self.drops.contains(&(from, to)) || self.drops.contains(&(to, from));
+            if !is_cut && !std::mem::replace(is_told, true) {
+                let (peer, lane) = (NodeId(to), Lane::Foreground);
+                let inputs = [Input::LinkDown { peer, lane }, Input::LinkUp { peer, lane }];
+                self.in_flight.extend(inputs.map(|input| ((Kind::Other, to, from), input)));
+            }
+        }
+    }
+
     fn send(&mut self, label @ (_, from, to): Label, input: Input) {
+        if matches!(input, Input::Peer { message: PeerRequest::Introduce { .. }, .. }) {
+            self.closed.retain(|&link, is_told| link != (from, to) || !*is_told);
+        }
+        let link = if matches!(input, Input::Peer { .. }) { (from, to) } else { (to, from) };
         let is_dropped = self.drops.contains(&(from, to))
+            || self.closed.contains_key(&link)
             || (matches!(input, Input::Peer { .. }) && self.drops_requests.contains(&(from, to)));
         if from == to || (self.links.contains(&(from, to)) && !is_dropped) {
             let at_once = self.wires.enter(label, input, self.table.level >= Level::TWELVE);
@@ -498,6 +521,13 @@ impl Cluster {
                 };
                 self.rounds += usize::from(matches!(kind, Kind::Proposal | Kind::Question));
                 self.send((kind, id, to.0), Input::Peer { conn: ConnId(id.into()), from, request, message });
+            }
+            Output::Close(conn) if self.links.contains(&(conn.0 as u32, id)) => {
+                let dialer = conn.0 as u32;
+                self.closed.insert((dialer, id), false);
+                self.in_flight.retain(|((_, from, to), input)| {
+                    (*from, *to) != (dialer, id) || !matches!(input, Input::Peer { .. })
+                });
             }
             Output::Backup { message, .. } => self.backup = Some(message),
             Output::Manager(NodeToManager::AskTime(asked)) => {

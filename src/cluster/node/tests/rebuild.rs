@@ -34,7 +34,10 @@ impl Stage {
             self.tell(Input::Tick);
             let mut asked = self.asked(peer);
             asked.retain(|(_, message)| {
-                !matches!(message, PeerRequest::PushTable(_) | PeerRequest::PushChanges(_))
+                !matches!(
+                    message,
+                    PeerRequest::PushTable(_) | PeerRequest::PushChanges(_) | PeerRequest::Absent(_)
+                )
             });
             if let Some(asked) = asked.pop() {
                 return asked;

@@ -179,10 +179,6 @@ impl Flights {
         ids
     }
 
-    pub(super) fn oldest_write(&self) -> Option<Instant> {
-        self.flights.iter().filter(|(_, it)| it.ask.writes()).filter_map(|(_, it)| it.attempts.started).min()
-    }
-
     /// Removes a request that was answered, and returns who awaits the answer.
     pub(super) fn finish(&mut self, id: RequestId) -> Option<Owner> {
         self.take_place(id).map(|at| self.remove(at))

@@ -34,12 +34,6 @@ impl Runner {
         })
     }
 
-    /// When the oldest write that is unanswered was first due.
-    #[must_use]
-    pub fn oldest_write(&self) -> Option<Instant> {
-        self.flights.oldest_write()
-    }
-
     /// Whether the runner is halted, and the jobs from before have all ended.
     pub(super) fn may_resume(&self) -> bool {
         self.flights.is_halted && self.open_jobs == self.done.len()

@@ -2,7 +2,11 @@
 
 use super::stage::{Client, REDIS_PORT, SENTINEL_PORT, Stage};
 use crate::service::Output;
+use gtstore_node::Options;
+use gtstore_node::testing::options;
 use gtstore_protocol::mutant::{Mutant, Planted};
+use gtstore_protocol::ring::Level;
+use gtstore_protocol::transport::Unheard;
 
 /// How long a command that was left behind is given to take effect, in milliseconds. It outlasts all retries.
 const WATCHED_MS: u64 = 5000;
@@ -10,8 +14,13 @@ const WATCHED_MS: u64 = 5000;
 /// Checks that the key ends with its newer value, and that it falls back to the old one with each of these bugs.
 #[track_caller]
 fn stays_new(nodes: u32, bugs: &[Mutant], story: impl Fn(&mut Stage)) {
+    stays_new_at(Level::NEWEST, nodes, bugs, story);
+}
+
+#[track_caller]
+fn stays_new_at(level: Level, nodes: u32, bugs: &[Mutant], story: impl Fn(&mut Stage)) {
     let value_with = |planted| {
-        let mut stage = Stage::planted(nodes, planted);
+        let mut stage = Stage::with(nodes, Options { planted, ..options("") }, |table| table.level = level);
         (1..=nodes).for_each(|node| set(&mut stage, node, "first"));
         story(&mut stage);
         stage.pass(WATCHED_MS);
@@ -39,11 +48,6 @@ fn connected(stage: &mut Stage, node: u32) -> Client {
 /// Loses all packets between a node and these others.
 fn cut(stage: &mut Stage, node: u32, others: &[u32]) {
     stage.cluster.drops = others.iter().flat_map(|&other| [(node, other), (other, node)]).collect();
-}
-
-fn named_by(stage: &mut Stage, node: u32) -> String {
-    let client = stage.redis(node, SENTINEL_PORT);
-    stage.ask(client, "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster")
 }
 
 #[test]
@@ -116,7 +120,7 @@ fn a_write_that_the_node_holds_when_it_is_back_does_not_run() {
 fn a_command_that_has_waited_for_the_other_owners_does_not_run_when_they_are_in_reach_again() {
     // They are heard again, or a relay to them is found.
     for heals in [true, false] {
-        stays_new(5, &[Mutant::RunAfterReunion], |stage| {
+        stays_new(5, &[Mutant::IgnoreAbsence], |stage| {
             let client = connected(stage, 1);
             cut(stage, 1, &[2, 3]);
             stage.send(client, "SET key old");
@@ -136,7 +140,8 @@ fn a_forwarded_write_that_has_waited_in_a_link_is_refused() {
         ("PUT /v1/kv/key?keyspace=redis-0", "old", &[][..]),
         ("POST /v1/txn?keyspace=redis-0", transaction, &[Mutant::RunLateTransaction]),
     ] {
-        stays_new(3, bugs, |stage| {
+        // From level 13 on, this link would also be closed for its node's absence.
+        stays_new_at(Level::TWELVE, 3, bugs, |stage| {
             assert!(stage.http(3, request, body).status < 300, "{request}");
             stage.cluster.hold(|(_, from, to)| (from == 3) != (to == 3));
             stage.send_http(3, request, body);
@@ -148,26 +153,89 @@ fn a_forwarded_write_that_has_waited_in_a_link_is_refused() {
 }
 
 #[test]
-fn no_other_master_is_named_during_an_outage_that_the_old_one_may_not_notice() {
-    let is_closed_by_then = |planted| {
+fn a_master_that_was_replaced_runs_no_command_from_before_however_short_its_stall() {
+    stays_new(3, &[Mutant::KeepReplacedLeader, Mutant::IgnoreAbsence], |stage| {
+        let client = connected(stage, 1);
+        stage.cluster.pause(1);
+        set(stage, 2, "new");
+        stage.cluster.resume(1);
+        stage.pass(100);
+        stage.send(client, "SET key old");
+    });
+}
+
+#[test]
+fn a_replaced_master_that_reaches_only_a_voter_hears_of_its_absence_there() {
+    stays_new(3, &[Mutant::KeepAbsenceToSelf, Mutant::ServeAbsentPeer], |stage| {
+        let client = connected(stage, 1);
+        cut(stage, 1, &[2, 3]);
+        set(stage, 2, "new");
+        cut(stage, 1, &[2]);
+        stage.send(client, "SET key old");
+        stage.pass(2000);
+        cut(stage, 1, &[]);
+    });
+}
+
+#[test]
+fn a_node_that_hears_most_nodes_but_no_other_owner_is_missed_by_the_leader() {
+    stays_new(5, &[Mutant::KeepBypassedPeer], |stage| {
+        let client = connected(stage, 3);
+        cut(stage, 3, &[1, 2]);
+        stage.pass(1200);
+        set(stage, 2, "new");
+        cut(stage, 3, &[]);
+        stage.pass(100);
+        stage.send(client, "SET key old");
+    });
+}
+
+#[test]
+fn a_node_that_was_found_down_is_missed_although_nothing_was_written_meanwhile() {
+    stays_new(3, &[Mutant::KeepDownPeer], |stage| {
+        let client = connected(stage, 3);
+        stage.cluster.pause(3);
+        stage.pass(2500);
+        stage.cluster.resume(3);
+        stage.pass(100);
+        set(stage, 2, "new");
+        stage.send(client, "SET key old");
+    });
+}
+
+#[test]
+fn a_node_that_nobody_has_missed_keeps_its_clients_after_a_stall() {
+    let is_closed = |planted| {
         let mut stage = Stage::planted(3, planted);
         let client = connected(&mut stage, 1);
-        set(&mut stage, 2, "first");
-        cut(&mut stage, 1, &[2, 3]);
-        let since = stage.cluster.now().mono;
-        // This write makes node 2 the leader within half a second.
-        set(&mut stage, 2, "new");
-        let led_ms = stage.cluster.now().mono.micros_since(since) / 1000;
-        stage.until(|stage| (named_by(stage, 2) == format!("*2 node2 {REDIS_PORT}")).then_some(()));
-        let named_ms = stage.cluster.now().mono.micros_since(since) / 1000;
-        assert!(
-            led_ms <= 500 && named_ms <= 1500,
-            "it leads after {led_ms} ms, and is named after {named_ms} ms"
-        );
+        set(&mut stage, 1, "first");
+        stage.cluster.pause(1);
+        stage.pass(1300);
+        stage.cluster.resume(1);
+        stage.pass(WATCHED_MS);
         stage.is_closed(client)
     };
-    assert!(is_closed_by_then(Planted::NONE));
-    assert!(!is_closed_by_then(Planted::one(Mutant::NameBeforeLapse)));
+    assert_eq!([Planted::NONE, Planted::one(Mutant::LapseAfterStall)].map(is_closed), [false, true]);
+}
+
+#[test]
+fn a_message_that_has_waited_through_a_stall_is_not_published_before_the_peers_have_answered() {
+    let heard = |planted| {
+        let mut stage = Stage::planted(3, planted);
+        let [publisher, subscriber] = [(); 2].map(|()| connected(&mut stage, 1));
+        stage.ask(subscriber, "SUBSCRIBE news");
+        stage.cluster.pause(1);
+        stage.cluster.hold(|(_, from, to)| from != 1 && to == 1);
+        stage.send(publisher, "PUBLISH news old");
+        stage.pass(2500);
+        stage.cluster.resume(1);
+        stage.pass(100);
+        stage.cluster.hold(|_| false);
+        stage.pass(1000);
+        stage.heard(subscriber)
+    };
+    assert_eq!(heard(Planted::NONE), "");
+    assert!(heard(Planted::one(Mutant::ServeInDoubt)).contains("old"));
 }
 
 #[test]
@@ -184,7 +252,7 @@ fn a_lapse_closes_all_clients_that_can_write_and_those_that_connect_during_it() 
     let clients = [idle, worker, mixed, subscriber, asker];
     assert_eq!(clients.map(|it| stage.is_closed(it)), [true, true, true, false, false]);
     assert_eq!(stage.heard(worker), "");
-    assert!(stage.sent.iter().any(|output| matches!(output, Output::CloseUnheard)));
+    assert!(stage.sent.iter().any(|output| matches!(output, Output::CloseUnheard(Unheard::All))));
 
     let newcomer = connected(&mut stage, 1);
     let publisher = connected(&mut stage, 2);

@@ -190,7 +190,7 @@ fn a_large_write_does_not_run_after_its_client_has_left() {
 fn a_large_write_does_not_run_after_a_lapse_of_its_node() {
     assert!(keeps_newer_write(stage(Level::NEWEST, Planted::NONE), |stage, _| {
         stage.cluster.pause(3);
-        stage.pass(1300);
+        stage.pass(2500);
         stage.cluster.resume(3);
     }));
 }

@@ -100,7 +100,7 @@ impl Manager {
                 match output {
                     Output::Watched { name: (_, id), message } => self.tell(Input::Reply(id, message)),
                     // The last node has a lapse, which leaves the connections of watches alone.
-                    Output::CloseUnheard => {}
+                    Output::CloseUnheard(_) => {}
                     other => panic!("{other:?}"),
                 }
             }

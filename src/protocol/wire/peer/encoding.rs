@@ -2,10 +2,11 @@
 //! and both go on from 0xc8. Gaps in the numbers are kinds of earlier protocol versions.
 
 use super::{
-    CacheRoom, ClusterReply, CompareReply, Exception, Heartbeat, Introduction, LEAVES, Listed, PeerReply,
-    PeerRequest, Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, Share,
+    Absence, CacheRoom, ClusterReply, CompareReply, Exception, Heartbeat, Introduction, LEAVES, Listed,
+    PeerReply, PeerRequest, Place, Questions, ReadReply, ReapCandidate, ReapReply, Records, Refusal, Share,
     TransferRole, WAIT_NOTES_MAX,
 };
+use crate::limits::members::ABSENCES_KEPT_MAX;
 use crate::limits::{
     ADDR_BYTES_MAX, BATCH_REQUESTS_MAX, COMPARE_PLACES_MAX, FORMER_LIVES_MAX, GOSSIP_RUMORS_MAX,
     KEY_BYTES_MAX, KEYSPACES_MAX, LISTED_KEYS_MAX, MANAGER_BODY_BYTES_MAX, MEMBERS_MAX, PEER_BODY_BYTES_MAX,
@@ -80,6 +81,7 @@ messages! {
         0xfb => ScanPrefix { epoch, scan, with_dead, prefix: OneKey },
         0xcd => ScanMatching { epoch, scan, with_dead, filter },
         0xad => AskAccess(versions: Shared<MANAGER_BODY_BYTES_MAX>),
+        0xaf => Absent(absence),
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),
@@ -124,6 +126,7 @@ messages! {
         0x6e => Gossip { rumors: List<GOSSIP_RUMORS_MAX> },
         0x75 as CHANGES => Changes(changes),
         0x76 => Introduced(introduction),
+        0xb7 => Absences(absences: List<{ MEMBERS_MAX * ABSENCES_KEPT_MAX }>),
         0x7b => Time { asked, wall },
         0x7d => RedisAddr(addr: Optional<Max<ADDR_BYTES_MAX>>),
         0xbb => RedisPorts { redis: Optional<Max<ADDR_BYTES_MAX>>, sentinel: Optional<Max<ADDR_BYTES_MAX>> },
@@ -141,6 +144,7 @@ structs! {
     Questions { keyspace, bytes: Shared<PEER_BODY_BYTES_MAX> }
     Lived { life, until }
     Introduction { lives: Incarnations, is_sound, missed, common: NoneIsZero, reaped, epoch, notify }
+    Absence { node, life, by, at }
     Listed { key, object }
     Share { sectors, bytes, evicted }
 }

@@ -346,6 +346,8 @@ pub enum PeerRequest {
     AskRedisAddr,
     /// Asks for a newer access list than the sender's, whose versions are encoded here. It needs level 13.
     AskAccess(Bytes),
+    /// Says that the sender has gone on without a node. It needs level 13.
+    Absent(Absence),
     /// Asks for the names of changed keys, for a watch.
     Poll {
         /// An id that the reply echoes.
@@ -535,6 +537,8 @@ pub enum ReapReply {
 pub enum ClusterReply {
     /// Introduces the listener.
     Introduced(Introduction),
+    /// Goes ahead of `Introduced`: the absences that the sender has not yet told to their nodes. It needs level 13.
+    Absences(Vec<Absence>),
     /// The reply to a probe.
     Alive(Heartbeat),
     /// The reply to an indirect probe.
@@ -601,6 +605,19 @@ pub enum Refusal {
     Unreadable,
     /// There is no room, or the node must first pass on its hints for this data.
     Full,
+}
+
+/// One node's finding that the cluster has gone on without another, whose clients may therefore have left.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Absence {
+    /// The node that was missed.
+    pub node: NodeId,
+    /// Its incarnation. A later one has none of those clients.
+    pub life: Incarnation,
+    /// The node that has missed it.
+    pub by: NodeId,
+    /// When, by that node's clock. It only tells one absence from another.
+    pub at: Instant,
 }
 
 /// The reply to an introduction: the incarnations of the replying node, and what it knows of the dialer.

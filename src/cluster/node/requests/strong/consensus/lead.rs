@@ -497,6 +497,9 @@ impl Lead {
         }
         let shard = self.place.shard();
         let is_election = std::mem::replace(&mut self.phase, Phase::Leading) == Phase::Electing;
+        if is_election {
+            env.miss_replaced_leader(shard);
+        }
         if is_election && decision.may_lack_writes {
             env.go_on_after_loss(shard, &decision.learners);
         }

@@ -50,6 +50,8 @@ impl Leader {
         self.takeovers.ready.append(&mut self.takeovers.deferred);
         if !decision.is_carried() {
             self.note_roomless(decision, env);
+        } else if self.flights[id].kind != Kind::Confirm {
+            env.miss_bypassed_peers();
         }
         if !self.flights[id].events.is_empty() {
             self.pass_events(id, decision, env);
