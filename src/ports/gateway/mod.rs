@@ -217,6 +217,8 @@ struct Requester {
     only_reads: bool,
     /// Upper bound, in microseconds, on how long the request waited to be read.
     waited_us: u64,
+    /// Whether the node has had a lapse since the request came, so that its client may have gone on elsewhere.
+    has_lapsed: bool,
     /// Bytes that the values read so far will take in the response.
     value_bytes: usize,
     /// Set if the request deletes a prefix.
@@ -384,6 +386,12 @@ impl Gateway {
         client_id(self.options.id)
     }
 
+    /// Keeps the requests in hand from beginning a write, after a lapse of the node. Some read before they write.
+    pub(crate) fn stop_writes(&mut self) {
+        let requesters = self.works.values_mut().filter_map(|work| work.requester.as_mut());
+        requesters.for_each(|requester| requester.has_lapsed = !requester.only_reads);
+    }
+
     fn asked(
         &mut self,
         now: Now,
@@ -420,6 +428,7 @@ impl Gateway {
             grant,
             only_reads,
             waited_us,
+            has_lapsed: false,
             value_bytes: 0,
             deletion: None,
         };
@@ -450,6 +459,11 @@ impl Gateway {
                 if requester.as_ref().is_some_and(|requester| requester.is_late(ttl_ms)) =>
             {
                 problem::too_late()
+            }
+            Ok(Next::Ask(calls, ..))
+                if requester.as_ref().is_some_and(|it| it.has_lapsed) && calls.iter().any(may_write_key) =>
+            {
+                return self.go_on(now, requester, Err(problem::too_late()), out);
             }
             Ok(Next::Ask(calls, ttl_ms, then)) if !self.has_nodes && calls.iter().any(is_about_key) => {
                 return self.go_on(now, requester, if_there_are_nodes(calls, ttl_ms, then), out);
@@ -589,6 +603,10 @@ impl Gateway {
         }
         &self.date.1
     }
+}
+
+fn may_write_key(call: &Call) -> bool {
+    matches!(call, Call::Put { .. } | Call::Delete { .. })
 }
 
 fn is_about_key(call: &Call) -> bool {

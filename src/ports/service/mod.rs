@@ -349,6 +349,11 @@ impl Service {
             self.visits.advance(now.mono, node.table().map(AsRef::as_ref), &mut redis.sessions);
         }
         let of_redis = self.redis.as_mut().and_then(|redis| redis.advance(now, node));
+        if self.redis.as_ref().is_some_and(|redis| redis.unheard == Some(Unheard::All))
+            && !node.is_planted(Mutant::WriteAfterLateRead)
+        {
+            self.gateway.iter_mut().for_each(Gateway::stop_writes);
+        }
         of_redis.or_else(|| self.watches.advance(now.mono, node))
     }
 

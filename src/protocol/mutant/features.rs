@@ -212,6 +212,8 @@ macro_rules! with_feature_bugs {
         RetryAfterLapse,
         /// After such a lapse, the node still runs or forwards the writes that its ports had given it before.
         RunAfterLapse,
+        /// An HTTP request from before a lapse, which reads before it writes, goes on after the lapse.
+        WriteAfterLateRead,
         /// A node keeps its clients although it is told that the others have gone on without it.
         IgnoreAbsence,
         /// A node that has replaced a leader does not declare it absent.

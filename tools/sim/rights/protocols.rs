@@ -4,9 +4,8 @@ use super::users::{Key, Login, Wish, password_text, token_text};
 use crate::process::ProcId;
 use crate::resp;
 use crate::world::{Received, World};
-use gtstore_protocol::http::{self, Part};
+use gtstore_protocol::http;
 use gtstore_protocol::text::base64;
-use gtstore_protocol::transport::NetEvent;
 use gtstore_protocol::types::{ClientId, ConnId, Now, OpId, RequestId, Stamp};
 use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::v1::LACKS_RIGHT;
@@ -76,10 +75,10 @@ impl Protocol {
                 native(world, DataRequest::Put { terms: terms(key), write });
             }
             (Self::Http, Wish::Read(key)) => {
-                web(conn, login, ("GET", key, "")).into_iter().for_each(|event| world.raise(conn, event));
+                world.send_http(conn, &format!("GET /v1/kv/{key}"), &login_header(login), "");
             }
             (Self::Http, Wish::Write(key)) => {
-                web(conn, login, ("PUT", key, VALUE)).into_iter().for_each(|event| world.raise(conn, event));
+                world.send_http(conn, &format!("PUT /v1/kv/{key}"), &login_header(login), VALUE);
             }
             (Self::Redis, Wish::LogIn(Login::Nothing)) => redis(world, &["AUTH", "nobody", "nothing"]),
             (Self::Redis, Wish::LogIn(Login::Password(name, it))) => {
@@ -147,8 +146,8 @@ fn in_hello(login: Login) -> Option<hello::Login> {
     }
 }
 
-fn web(conn: ConnId, login: Login, (method, key, body): (&str, Key, &str)) -> Option<NetEvent> {
-    let header = match login {
+fn login_header(login: Login) -> String {
+    match login {
         Login::Nothing => String::new(),
         Login::Password(name, it) => {
             format!(
@@ -157,11 +156,5 @@ fn web(conn: ConnId, login: Login, (method, key, body): (&str, Key, &str)) -> Op
             )
         }
         Login::Token(it) => format!("Authorization: Bearer {}\r\n", token_text(it).expose()),
-    };
-    let head =
-        format!("{method} /v1/kv/{key} HTTP/1.1\r\nHost: 192.0.2.100\r\nContent-Length: {}\r\n", body.len());
-    let mut decoder = http::Decoder::default();
-    decoder.extend(format!("{head}{header}\r\n{body}").as_bytes());
-    let Part::Request(request) = decoder.next_part().ok()?? else { return None };
-    Some(NetEvent::Asked { conn, request: Ok(request) })
+    }
 }

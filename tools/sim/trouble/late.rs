@@ -55,15 +55,18 @@ enum Way {
     SpreadRedis,
     Http,
     HttpTransaction,
+    /// The write that is given up deletes a prefix, for which the node first lists the keys.
+    PrefixDeletion,
     EventualHttp,
 }
 
-const WAYS: [Way; 5] = [Way::Redis, Way::SpreadRedis, Way::Http, Way::HttpTransaction, Way::EventualHttp];
+const WAYS: [Way; 6] =
+    [Way::Redis, Way::SpreadRedis, Way::Http, Way::HttpTransaction, Way::PrefixDeletion, Way::EventualHttp];
 
 impl Way {
     fn keyspace(self) -> &'static str {
         match self {
-            Way::Redis | Way::Http | Way::HttpTransaction => "redis-0",
+            Way::Redis | Way::Http | Way::HttpTransaction | Way::PrefixDeletion => "redis-0",
             Way::SpreadRedis => KEYSPACE,
             Way::EventualHttp => "default",
         }
@@ -103,7 +106,7 @@ impl Run {
         let serves = |way: &Way| match way {
             Way::SpreadRedis => fault != Fault::Split,
             Way::EventualHttp => fault == Fault::Freeze && timeout_ms >= EVENTUAL_TIMEOUT_MS,
-            Way::Redis | Way::Http | Way::HttpTransaction => true,
+            Way::Redis | Way::Http | Way::HttpTransaction | Way::PrefixDeletion => true,
         };
         let mut writes = Vec::new();
         for way in WAYS.into_iter().filter(serves) {
@@ -199,7 +202,9 @@ impl Run {
     fn connect(&mut self, node: ProcId, way: Way) -> ConnId {
         match way {
             Way::Redis | Way::SpreadRedis => self.stage.world.connect_redis(node),
-            Way::Http | Way::HttpTransaction | Way::EventualHttp => self.stage.world.connect_http(node),
+            Way::Http | Way::HttpTransaction | Way::PrefixDeletion | Way::EventualHttp => {
+                self.stage.world.connect_http(node)
+            }
         }
     }
 
@@ -208,7 +213,10 @@ impl Run {
         match way {
             Way::Redis => world.send_redis(conn, &format!("SET {key} {value};PING")),
             Way::SpreadRedis => world.send_redis(conn, &format!("SELECT {keyspace};SET {key} {value}")),
-            Way::Http | Way::EventualHttp => {
+            Way::PrefixDeletion if value == "old" => {
+                world.send_http(conn, &format!("DELETE /v1/keys?keyspace={keyspace}&prefix={key}"), "", "");
+            }
+            Way::Http | Way::PrefixDeletion | Way::EventualHttp => {
                 world.send_http(conn, &format!("PUT /v1/kv/{key}?keyspace={keyspace}"), "", value);
             }
             Way::HttpTransaction => {

@@ -117,6 +117,22 @@ fn a_write_that_the_node_holds_when_it_is_back_does_not_run() {
 }
 
 #[test]
+fn a_delete_whose_read_has_waited_through_a_lapse_deletes_nothing() {
+    let statuses = |planted| {
+        let mut stage = Stage::planted(3, planted);
+        stage.cluster.hold(|(_, from, to)| (from == 1) != (to == 1));
+        stage.pass(800);
+        let deleter = stage.send_http(1, "DELETE /v1/kv/key", "");
+        assert!(stage.http(2, "PUT /v1/kv/key", "new").status < 300);
+        stage.pass(300);
+        stage.cluster.hold(|_| false);
+        [stage.response(deleter).status, stage.http(2, "GET /v1/kv/key", "").status]
+    };
+    assert_eq!(statuses(Planted::NONE), [503, 200]);
+    assert_eq!(statuses(Planted::one(Mutant::WriteAfterLateRead))[1], 404);
+}
+
+#[test]
 fn a_command_that_has_waited_for_the_other_owners_does_not_run_when_they_are_in_reach_again() {
     // They are heard again, or a relay to them is found.
     for heals in [true, false] {
