@@ -174,7 +174,8 @@ pub(super) fn unreaped(survey: &Survey, up: &BTreeSet<NodeId>) -> Option<Finding
                              move is stuck, bring its nodes back, replace them, or run 'gtstore cluster cancel'.";
     const FOR_MEMBERS: &str = "Bring the members back that deleted keys wait for, give them disk space, or replace \
                                them. Once a member has been down for --reap-after, only the keys that it has written \
-                               wait, if most members and most owners of a key are up.";
+                               wait, if most members and most owners of a key are up. In an lww keyspace, its \
+                               sectors' deleted keys wait too, until their room is needed.";
     let reports =
         || answered(&survey.reports).map(|(_, report)| report).filter(|report| report.backlog.waiting > 0);
     let age_ms = reports().map(|report| report.condition.backlog_ms).max()?;

@@ -123,6 +123,9 @@ with_strong_bugs! {
     /// A tombstone is removed although a node that is down, and left out of the removal, has coordinated a write of the
     /// key. That node brings the write back when it returns.
     ReapWritesOfExcluded,
+    /// A tombstone of an `lww` keyspace is removed while an owner of its key is down. An earlier write that only this
+    /// owner has then brings the key back.
+    ReapDeleteWithoutOwner,
     /// A node that was down while tombstones were removed rejoins without comparing its copies with the other owners'.
     ReturnUncompared,
     /// A node that was down while tombstones were removed keeps its hints, which may bring deleted keys back.

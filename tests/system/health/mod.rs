@@ -190,7 +190,7 @@ fn a_transaction_that_was_just_prepared_is_told_and_all_is_well() {
 #[test]
 fn keys_that_wait_for_an_absent_member_are_told_and_none_comes_back_with_it() {
     let mut cluster = Cluster::with_node_args(3, 3, &["--reap-after", "1"]);
-    let away = id_of(&cluster, 2);
+    let (first, away) = (id_of(&cluster, 0), id_of(&cluster, 2));
     Client::of(&cluster.nodes[2].addr()).put("its own", "value");
     Client::of(&cluster.nodes[0].addr()).put("another's", "value");
     let held =
@@ -198,9 +198,10 @@ fn keys_that_wait_for_an_absent_member_are_told_and_none_comes_back_with_it() {
     wait_until("its copy", || held(&cluster, away).contains("another's").then_some(()));
     cluster.nodes[2].kill();
     let mut store = cluster.store_from(0);
-    for key in ["its own", "another's"] {
-        wait_until("a delete", || store.delete(key).ok());
-    }
+    wait_until("a delete", || store.delete("its own").ok());
+    let expire = || gtstore(&cluster, &["put", "another's", "brief", "--ttl", "1s"]).status.success();
+    wait_until("a value that expires", || expire().then_some(()));
+    wait_until("its reaping", || (!held(&cluster, first).contains("another's")).then_some(()));
     let stays = format!("1 deleted or expired key waits for node {away}; reaping of the others goes on");
     wait_until("the other key to be reaped", || {
         (of_kind(&findings(&cluster, &["unreaped"]), "unreaped")["text"] == *stays).then_some(())

@@ -1,6 +1,6 @@
 //! Tests that tombstones are removed while a member is away, after the fault phase of some seeds. One member goes away
-//! with values and hints. The values are deleted, and keys with a short TTL are written. The others must take every
-//! write, and end up holding neither those keys nor hints. Then the member returns, and no deleted value may come back.
+//! with values and hints. The values are deleted or expire, and keys with a short TTL are written. The others must take
+//! every write, and end up holding neither those keys nor hints. Then the member returns, and no value may come back.
 
 use super::served::{NOTICE_US, Probe};
 use super::{HEAL_US, Run};
@@ -56,7 +56,12 @@ impl Run {
         self.pass(NOTICE_US);
         self.check_served(Probe::Get, "a member is away, and another has returned");
         for at in 0..OLD_KEYS {
-            self.must_write(&Call::Delete { item: Item::new("", format!("old{at}")), context: None });
+            // The tombstones of the deletes stay for the member, but the expired values are reaped without it.
+            let item = Item::new("", format!("old{at}"));
+            self.must_write(&match at % 2 {
+                0 => Call::Delete { item, context: None },
+                _ => put(Item { ttl_ms: Some(BRIEF_TTL_MS), ..item }, "v"),
+            });
         }
         for at in 0..BRIEF_KEYS {
             self.must_write(&put(

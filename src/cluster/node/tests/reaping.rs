@@ -242,7 +242,10 @@ fn a_member_keeps_its_promise_and_excludes_no_node_that_it_hears() {
 
 /// The links to these members close. Returns the stage after `seconds`, in which the others agree to everything.
 fn without(away: &[u32], seconds: u64) -> Stage {
-    let mut stage = stage();
+    go_on_without(stage(), away, seconds)
+}
+
+fn go_on_without(mut stage: Stage, away: &[u32], seconds: u64) -> Stage {
     for (&peer, lane) in away.iter().flat_map(|peer| [(peer, Lane::Foreground), (peer, Lane::Bulk)]) {
         stage.tell(Input::LinkDown { peer: NodeId(peer), lane });
     }
@@ -259,14 +262,23 @@ fn reaping_waits_for_an_absent_member_and_then_goes_on_without_it() {
     let stage = without(&[3], 2);
     let backlog = stage.node.backlog();
     assert_eq!((held(&stage), backlog.waiting, backlog.awaited), (KEYS.to_vec(), 4, vec![NodeId(3)]));
-    let stage = without(&[3], 12);
+    let stage = without(&[4], 12);
     let backlog = stage.node.backlog();
-    assert_eq!((held(&stage), backlog.waiting, backlog.excluded), (vec![], 0, vec![NodeId(3)]));
+    assert_eq!((held(&stage), backlog.waiting, backlog.excluded), (vec![], 0, vec![NodeId(4)]));
+}
+
+#[test]
+fn deletes_wait_for_an_excluded_owner_until_their_room_is_needed() {
+    let mut stage = without(&[3], 12);
+    let backlog = stage.node.backlog();
+    assert_eq!((held(&stage), backlog.waiting, backlog.excluded), (KEYS.to_vec(), 4, vec![NodeId(3)]));
+    stage.tell(Input::Disk(DiskEvent::Free(1900)));
+    assert_eq!(held(&go_on_without(stage, &[3], 12)), [""; 0]);
 }
 
 #[test]
 fn keys_that_an_excluded_member_has_written_wait_for_its_return() {
-    let stage = without(&[2], 12);
+    let stage = go_on_without(stage_at(settled(&[1, 3, 4]), Planted::NONE), &[2], 12);
     assert_eq!((held(&stage), stage.node.backlog().waiting), (KEYS.to_vec(), 4));
 }
 

@@ -65,6 +65,28 @@ fn a_value_that_arrives_after_its_tombstone_was_reaped_is_refused() {
 }
 
 #[test]
+fn a_write_that_only_an_absent_owner_has_loses_to_a_later_delete() {
+    // The write has either missed its quorum, or was acknowledged with W = 1.
+    for (quorum, outcome) in [(2, "unknown"), (1, "stored")] {
+        shows(Mutant::ReapDeleteWithoutOwner, [outcome, "missing"], [outcome, "a"], |planted| {
+            let mut cluster = Cluster::of_three(planted);
+            cluster.hold(|message| matches!(message, (Store, 1, _)));
+            let write = cluster.new_write(Content::Value("a".into()));
+            let outcome = cluster.send_write(1, Terms { quorum, ..terms() }, write);
+            cluster.lose_held();
+            cluster.connect(&[2, 3]);
+            cluster.remove(2);
+            cluster.pass(3 * REAPED_MS);
+            cluster.repairs = true;
+            cluster.hold(|_| false);
+            cluster.connect(&OWNERS);
+            cluster.pass(REAPED_MS);
+            [outcome, cluster.fetch(3)]
+        });
+    }
+}
+
+#[test]
 fn a_tombstone_whose_stamp_only_one_clock_has_reached_holds_up_no_other() {
     const AHEAD_MS: u64 = 36_000_000;
     let mut cluster = Cluster::of_three(Planted::NONE);

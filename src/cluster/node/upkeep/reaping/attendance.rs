@@ -2,7 +2,9 @@
 
 use crate::env::Env;
 use crate::io::Lane;
-use gtstore_protocol::ring::{MemberState, Slot};
+use gtstore_protocol::memory::Pressure;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::{Conflict, MemberState, Slot};
 use gtstore_protocol::types::{NodeId, Room, Shard};
 
 /// The members that cannot take part, in id order.
@@ -44,6 +46,25 @@ impl Attendance {
         let slots = env.base.view.slots_of(shard);
         let excluded = slots.iter().map(Slot::holder).filter(|owner| self.excluded.contains(owner));
         self.awaited.is_empty() && 2 * excluded.count() < slots.len()
+    }
+
+    /// Whether the tombstones of a shard's deletes must stay for an excluded owner. That owner may be alone in having
+    /// an earlier write of any key, which in an `lww` keyspace must lose to the delete. They do not stay in a cache, or
+    /// while another owner needs their room.
+    pub(super) fn keeps_deletes(&self, shard: Shard, env: &Env) -> bool {
+        let owners = || env.base.view.slots_of(shard).iter().map(Slot::holder);
+        let is_excluded = |owner: &NodeId| self.excluded.contains(owner);
+        let Some(table) = env.table().filter(|_| owners().any(|owner| is_excluded(&owner))) else {
+            return false;
+        };
+        let is_lww =
+            table.keyspaces.get(&shard.0).is_some_and(|entry| entry.settings.conflict == Conflict::Lww);
+        let has_room = env.replica.pressure().max(env.replica.disk_figures().pressure) == Pressure::Ample
+            && owners().all(|owner| is_excluded(&owner) || env.shortage_at(owner).is_none());
+        is_lww
+            && has_room
+            && !table.limits_of(shard.0).evicts()
+            && !env.is_planted(Mutant::ReapDeleteWithoutOwner)
     }
 }
 

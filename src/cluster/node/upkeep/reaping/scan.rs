@@ -66,6 +66,7 @@ impl Scan {
             let mut last = after.take().filter(|_| shard == from);
             let laps = oldest.is_some_and(|(pass, oldest)| pass < self.pass && oldest <= shard);
             let is_open = attendance.covers(shard, env) && !stray.contains(&shard) && is_settled(shard, env);
+            let keeps_deletes = attendance.keeps_deletes(shard, env);
             for (key, outline) in env.replica.engine.walk(shard, last.clone().as_ref()) {
                 if laps || looked >= REAP_LOOK_KEYS || found.bytes >= REAP_BATCH_BYTES_MAX {
                     self.cursor = (shard, last);
@@ -75,6 +76,7 @@ impl Scan {
                 looked += 1;
                 match fate(&outline, idle_until, env) {
                     None => {}
+                    Some(Fate::Reaped) if keeps_deletes && has_delete(&outline) => self.staying.0 += 1,
                     Some(fate) if is_open && !names_any(&outline, &attendance.excluded, env) => {
                         self.credit = (self.credit + REAP_LOOKS_PER_FIND).min(REAP_LOOKS_SAVED_MAX);
                         self.has_found = true;
@@ -172,6 +174,11 @@ fn fate(outline: &Outline, idle_until: WallMs, env: &Env) -> Option<Fate> {
     let is_ahead = outline.highest_stamp().wall() > env.cluster_now();
     let is_urgent = entries >= HISTORY_ACTORS_MAX / 4 * if is_ahead { 3 } else { 1 };
     (has_grown && (is_idle || is_urgent)).then_some(Fate::Trimmed)
+}
+
+/// Whether a dead key has the tombstone of a delete, and not only expired values.
+fn has_delete(outline: &Outline) -> bool {
+    outline.siblings().iter().any(|sibling| sibling.expiry.is_none())
 }
 
 /// Whether an excluded member has coordinated a write of the key. Such a member keeps its own writes when it returns,
