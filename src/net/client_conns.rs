@@ -8,7 +8,7 @@ use gtstore_protocol::client::{CallId, Input, Outcome, Output, ServerId};
 use gtstore_protocol::types::{ClientId, ConnId, Incarnation};
 use gtstore_protocol::wire::Message;
 use gtstore_protocol::wire::client::ClientReply;
-use gtstore_protocol::wire::hello::{Hello, Role};
+use gtstore_protocol::wire::hello::{Hello, RESTAMPS, Role};
 use std::collections::BTreeMap;
 
 /// One client's connections, indexed by server and by connection.
@@ -70,8 +70,8 @@ impl ClientConns {
         match output {
             Output::Dial { server, addr, cluster_id } => {
                 let hello = Hello::new(Role::Client(self.id), cluster_id, Incarnation(0));
-                let conn =
-                    net.dial(&addr, Hello { capabilities: hello.capabilities | self.capabilities, ..hello });
+                let capabilities = hello.capabilities | RESTAMPS | self.capabilities;
+                let conn = net.dial(&addr, Hello { capabilities, ..hello });
                 self.conns.insert(server, conn);
                 self.servers.insert(conn, server);
             }

@@ -1,14 +1,19 @@
 //! Consistency checks on a history. They use the clients' requests, replies and timing, not the cluster's internals.
 
 use super::clocks::Clocks;
+use super::process::Process;
 use super::swarm::Space;
 use super::workload::{Asked, Op, Told, key_bytes};
 use super::world::{Seen, World};
+use gtstore_protocol::limits::STAMP_SKEW_MS_MAX;
 use gtstore_protocol::types::{Dot, Key, KeyspaceId};
 use std::collections::BTreeMap;
 
 /// Upper bound on the lifetime of a write attempt, however it is delayed.
 const ATTEMPT_US: u64 = 10_000_000;
+/// How far a stamp may be from the cluster's time: a node's bounds on that time are up to a second apart, and the reply
+/// that tells it to a client may take the two seconds of a call.
+const TIME_UNSURE_US: u64 = 3_000_000;
 
 /// Returns a description of every violated guarantee.
 ///
@@ -20,6 +25,9 @@ pub(super) fn check(
     off: Option<&Clocks>,
 ) -> Vec<String> {
     let (seen, skew_us) = (&world.seen, world.skew_ms_max * 1000);
+    let is_off = |process: &Process| process.wall_skew_ms.unsigned_abs() > world.skew_ms_max;
+    let mut servers = world.procs.iter().filter(|process| process.is_node()).chain(world.procs.first());
+    let is_time_right = off.is_none() && !servers.any(is_off);
     let mut broken: Vec<String> = Vec::new();
     let mut by_key: BTreeMap<(usize, usize), Vec<&Op>> = BTreeMap::new();
     for op in history {
@@ -33,6 +41,9 @@ pub(super) fn check(
                 && op.asked == Asked::Get
             {
                 judge.values(op, values, &mut broken);
+                if op.is_last && space.is_lww() && is_time_right {
+                    judge.last_write_stands(op, values, &mut broken);
+                }
             }
             if matches!(op.told, Told::Values(..)) {
                 judge.covers_acknowledged(op, &mut broken);
@@ -247,23 +258,40 @@ impl Judge<'_> {
         }
     }
 
+    /// The writes that may have left what a read has found in an `lww` keyspace.
+    fn sources_of(&self, read: &Op, values: &[(Dot, bytes::Bytes)]) -> impl Iterator<Item = &Op> {
+        self.ops.iter().copied().filter(move |op| match values.first() {
+            Some((_, value)) => op.asked == Asked::Put(value.clone()),
+            None => {
+                let leaves_nothing = op.asked == Asked::Delete || self.may_have_expired(op, read);
+                leaves_nothing && op.told != Told::Failed && op.start_us < read.end_us
+            }
+        })
+    }
+
+    /// Checks that once the cluster is whole, an `lww` keyspace shows no write that had ended well before an
+    /// acknowledged one began. That holds whatever the clients' clocks say, and whether either write has been retried,
+    /// has counted fallbacks or has missed its quorum. A restored directory may bring a deleted key back.
+    fn last_write_stands(&self, read: &Op, values: &[(Dot, bytes::Bytes)], broken: &mut Vec<String>) {
+        let unsure_us = STAMP_SKEW_MS_MAX * 1000 + TIME_UNSURE_US + 2 * self.skew_us;
+        let done_us = self.sources_of(read, values).map(|write| self.done_us(write)).max().unwrap_or(0);
+        let stands = |write: &Op| write.start_us > done_us + unsure_us && !self.may_have_expired(write, read);
+        let newer = self.known_to(read).find(|(write, _)| stands(write));
+        if let Some((write, dot)) = newer.filter(|_| self.seen.restored().is_none()) {
+            let told = values.first().map(|entry| &entry.1);
+            broken
+                .push(self.say(read, &format!("{told:?} has outlasted the later {:?} ({dot})", write.asked)));
+        }
+    }
+
     /// Checks that in an `lww` keyspace a read never returns a write that finished before another acknowledged write
-    /// started. As documented, a write retried on another node may lose to an older one.
+    /// started, however shortly. That needs no clock, if both were sent once and stored on owners.
     fn latest(&self, read: &Op, values: &[(Dot, bytes::Bytes)], broken: &mut Vec<String>) {
         // A write's timestamp exceeds its predecessor's only if the predecessor was not lost.
         if !self.space.writes_meet() || self.is_forgotten_since(0) {
             return;
         }
-        let over_us = match values.first() {
-            Some((_, value)) => self.writer_of(value).map_or(u64::MAX, |write| self.over_us(write)),
-            None => {
-                let ends = self.ops.iter().filter(|op| {
-                    let leaves_nothing = op.asked == Asked::Delete || self.may_have_expired(op, read);
-                    leaves_nothing && op.told != Told::Failed && op.start_us < read.end_us
-                });
-                ends.map(|write| self.over_us(write)).max().unwrap_or(0)
-            }
-        };
+        let over_us = self.sources_of(read, values).map(|write| self.over_us(write)).max().unwrap_or(0);
         let newer = self
             .known_to(read)
             .find(|(write, _)| write.start_us > over_us && self.over_us(write) != u64::MAX);

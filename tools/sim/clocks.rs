@@ -1,4 +1,4 @@
-//! Wall clocks that are hours off for a while: one node's, or all nodes' at once.
+//! Wall clocks that are hours off for a while: one node's, or all nodes' at once. Some clients' are off throughout.
 //!
 //! This happens when a machine boots with its hardware clock in local time, or a time server is wrong. Unexpired values
 //! must reappear once the clocks are corrected. Until then reads may miss them, and new writes get a longer or shorter
@@ -15,6 +15,14 @@ const HOUR_MS: u64 = 3_600_000;
 const HOURS_MAX: u64 = 12;
 /// Time between errors. Longer than any pause, so that every process sees the correct time in between.
 const RIGHT_US: (u64, u64) = (7_000_000, 12_000_000);
+
+/// How far the clock of a seed's client is off, in milliseconds. In a third of the seeds, half of the clients are a
+/// minute fast or slow.
+pub(super) fn client_error_ms(seed: u64, client: usize) -> i64 {
+    // A separate random stream, so that other seeds' runs are unchanged.
+    let is_drawn = Rng::new(seed.rotate_left(19)).once_in(3);
+    if is_drawn { [0, 60_000, 0, -60_000][client % 4] } else { 0 }
+}
 
 /// The schedule and history of clock errors.
 #[derive(Debug)]

@@ -87,7 +87,7 @@ impl Node {
                 let is_late =
                     self.silences.has_just_lapsed && to.is_port() && request.borrowed().write.is_some();
                 let deadline = if is_late { Err(Rejection::Expired) } else { deadline };
-                return self.requests.check_and_begin(to, request, deadline, &Loaded::new(), &mut self.env);
+                return self.on_request((to, deadline), request);
             }
             Request::Contact => self.contact(),
             Request::Table(known) => self.table_since(known),

@@ -2,6 +2,9 @@
 //!
 //! A turn's requests pass in groups. A whole group is checked, which hashes its keys; then its memory is prefetched;
 //! then its requests are begun in order.
+//!
+//! No eventual write gets past this point with a stamp that is ahead of the cluster's time
+//! (`docs/design/replication.md`, "Stamps").
 
 use super::Node;
 use super::base::Requester;
@@ -9,17 +12,25 @@ use super::io::Output;
 use super::replica::WriteName;
 use super::requests::{Checked, ReplyTo};
 use gtstore_engine::{Loaded, Prefetch};
-use gtstore_protocol::limits::{FRAME_BYTES_FREE, PREFETCHED_KEYS, REQUEST_TTL_MS};
-use gtstore_protocol::types::{ConnId, Instant, RequestId};
-use gtstore_protocol::wire::client::{DataRequest, Rejection, RequestRef};
+use gtstore_protocol::limits::{FRAME_BYTES_FREE, PREFETCHED_KEYS, REQUEST_TTL_MS, STAMP_SKEW_MS_MAX};
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::types::{ConnId, Instant, RequestId, Stamp, WallMs};
+use gtstore_protocol::wire::client::{DataReply, DataRequest, Provenance, Rejection, RequestRef, WriteRef};
 use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::local;
 use gtstore_protocol::wire::peer::TimeLeft;
+use gtstore_values::register::ClusterTime;
 
 /// Valid requests that are about to be begun.
 type Group<'a> = Vec<(ReplyTo, RequestRef<'a>, Checked)>;
 
 impl Node {
+    /// Records that the client on a new connection stamps a write again if its stamp is refused. The node keeps that
+    /// until [`forget_connection`](Self::forget_connection).
+    pub fn note_restamping(&mut self, conn: ConnId) {
+        self.env.traffic.freshness.note_restamping(conn);
+    }
+
     /// Serves the reads and writes of one turn. The frames of one connection are adjacent.
     pub(super) fn on_requests(&mut self, frames: &[(ConnId, Frame)]) {
         let (mut group, mut rejected) = (Group::with_capacity(PREFETCHED_KEYS), None);
@@ -53,6 +64,17 @@ impl Node {
                 ReplyTo::Client { requester: Requester { conn: local::CONN, request: *id }, asked_at: now };
             self.take_in((to, Ok(now.after_ms(REQUEST_TTL_MS.into()))), request.borrowed(), &mut group);
         }
+        self.begin_group(&mut group);
+    }
+
+    /// Serves a read or write that is already decoded and admitted, such as one of the HTTP port.
+    pub(super) fn on_request(
+        &mut self,
+        admitted: (ReplyTo, Result<Instant, Rejection>),
+        request: &DataRequest,
+    ) {
+        let mut group = Group::new();
+        self.take_in(admitted, request.borrowed(), &mut group);
         self.begin_group(&mut group);
     }
 
@@ -91,7 +113,7 @@ impl Node {
     fn take_in<'a>(
         &mut self,
         (to, deadline): (ReplyTo, Result<Instant, Rejection>),
-        request: RequestRef<'a>,
+        mut request: RequestRef<'a>,
         group: &mut Group<'a>,
     ) {
         if request.transaction().is_some() {
@@ -100,12 +122,63 @@ impl Node {
         }
         let is_local = matches!(to, ReplyTo::Client { requester, .. } if requester.conn == local::CONN);
         match deadline.and_then(|deadline| Checked::new(&request, is_local, deadline, &self.env)) {
-            Ok(checked) => group.push((to, request, checked)),
+            Ok(checked) => {
+                let write = request.write.as_mut().filter(|_| !checked.is_strong());
+                match write.map_or(Ok(()), |write| self.check_stamp(write, to)) {
+                    Ok(()) => group.push((to, request, checked)),
+                    Err(time) => {
+                        let by = Provenance { coordinator: self.env.me(), ..Provenance::default() };
+                        to.send(DataReply::wrong_clock(by, time), &mut self.env);
+                    }
+                }
+            }
             Err(reason) => to.refuse(reason, &mut self.env),
         }
         if group.len() == PREFETCHED_KEYS {
             self.begin_group(group);
         }
+    }
+
+    /// Holds the stamp of an eventual write to the cluster's time. Returns that time if the client must stamp the write
+    /// again. Only the client can give all attempts one stamp, so a stamp is lowered here only if it will not.
+    #[inline]
+    fn check_stamp(&self, write: &mut WriteRef<'_>, to: ReplyTo) -> Result<(), Stamp> {
+        let ReplyTo::Client { requester: Requester { conn, .. }, .. } = to else { return Ok(()) };
+        let (env, ClusterTime { earliest, latest }) = (&self.env, self.time_for_stamps());
+        // A port has stamped the write just now, so a stamp in the past shows that this node's clock is slow.
+        if to.is_port() && !env.is_planted(Mutant::KeepSlowStamp) {
+            write.stamp = write.stamp.max(Stamp::at(earliest));
+        }
+        let limit_ms = latest.0.saturating_add(STAMP_SKEW_MS_MAX);
+        let waited_ms = if env.is_planted(Mutant::StampAtArrival) {
+            0
+        } else {
+            env.traffic.freshness.last_wait_us(conn) / 1000
+        };
+        let limit_when_sent = Stamp::at(WallMs(limit_ms.saturating_sub(waited_ms)));
+        if write.stamp <= limit_when_sent || env.is_planted(Mutant::TakeFastStamp) {
+            return Ok(());
+        }
+        if !env.traffic.freshness.restamps(conn) {
+            write.stamp = limit_when_sent;
+            return Ok(());
+        }
+        // A write must win over what its context has seen, whatever stamp that has.
+        let seen = write.context.as_ref().map_or(Stamp(0), |context| context.stamp);
+        if write.stamp <= Stamp::at(WallMs(limit_ms)).max(seen.next()) {
+            Ok(())
+        } else {
+            Err(Stamp::at(earliest))
+        }
+    }
+
+    /// The cluster's time, or this node's own while that is unknown.
+    #[inline]
+    pub(super) fn time_for_stamps(&self) -> ClusterTime {
+        self.env.cluster_time().unwrap_or_else(|| {
+            let own = self.env.peers.clocks.own_time(self.env.base.now);
+            ClusterTime { earliest: own, latest: own }
+        })
     }
 
     fn begin_group(&mut self, group: &mut Group<'_>) {

@@ -291,9 +291,8 @@ pub(crate) const REPAIR_STEP_MS_MAX: u64 = 1000;
 /// client waits for only one or two of its attempts.
 pub(crate) const WAITING_RETRIES_MAX: usize = 4;
 
-/// How far a client's stamp may be ahead of the coordinator's wall time, in milliseconds: a day. No working clock
-/// is that wrong, so coordinators never disagree about it. It only stops a broken client from exhausting the stamp
-/// range.
+/// How far a stamp may be ahead of the coordinator's wall time, in milliseconds: a day. No working clock is that wrong,
+/// so coordinators never disagree about it. It only keeps a forwarded write from exhausting the stamp range.
 pub(crate) const STAMP_AHEAD_MS_MAX: u64 = 86_400_000;
 
 /// Bytes of objects in one transfer chunk, so that bulk never holds a link for long. A single
@@ -521,7 +520,7 @@ pub(crate) const CHECKPOINT_KEY_BYTES_MAX: usize = 512 << 10;
 /// How often the other nodes' clocks are read if there is a strong keyspace, in milliseconds.
 pub(crate) const CLOCK_ASK_MS: u64 = 1000;
 /// How often the other nodes' clocks are read without a strong keyspace, in milliseconds. The readings then serve only
-/// to report clocks that differ.
+/// to check stamps, and to report clocks that differ.
 pub(crate) const CLOCK_WATCH_MS: u64 = 5000;
 /// The size of the panel: the members of a large cluster whose clocks give its time. Four of them may be wrong.
 pub(crate) const CLOCK_PANEL: usize = 9;

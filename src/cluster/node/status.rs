@@ -12,7 +12,7 @@ use gtstore_protocol::memory::MemoryFigures;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::{
-    Epoch, Health, Incarnation, KeyspaceId, Lived, NodeId, Room, SectorId, Shard, WallMs,
+    Epoch, Health, Incarnation, KeyspaceId, Lived, NodeId, Room, SectorId, Shard, Stamp, WallMs,
 };
 use gtstore_protocol::wire::client::{
     ClientReply, ClusterStatus, ContactInfo, Figures, HintStatus, NodeStatus,
@@ -347,8 +347,7 @@ impl Node {
             table.present().filter(|&(id, _)| id != me && self.env.peers.is_up(id, Lane::Foreground));
         let own = std::iter::once((me, self.env.base.options.addr.clone()));
         let nodes = own.chain(reached.map(|(id, member)| (id, member.addr.clone()))).collect();
-        let mut clock = self.env.replica.clock;
-        let stamp = clock.stamp(self.env.base.now.wall, Default::default());
+        let stamp = Stamp::at(self.time_for_stamps().earliest);
         ClientReply::Contact(ContactInfo { client_number: self.clients, stamp, nodes })
     }
 

@@ -215,6 +215,12 @@ pub const FALLBACKS_MAX: usize = 8;
 pub const GOSSIP_RUMORS_MAX: usize = 64;
 /// How far ahead of wall time a remote stamp may drag a clock, in milliseconds.
 pub const CLOCK_DRAG_MS_MAX: u64 = 500;
+/// How far the stamp of an eventual write may be ahead of the cluster's time, in milliseconds. Synchronized clocks
+/// differ by much less, so their writes are never refused.
+pub const STAMP_SKEW_MS_MAX: u64 = 100;
+/// How long a client stamps eventual writes by the time in a refusal, in milliseconds. It then tries its own clock
+/// again, because the cluster's time may have been wrong, and no node refuses a stamp that is behind.
+pub const CLIENT_TIME_KEPT_MS: u64 = 60_000;
 
 /// The compaction threshold while the disk is nearly full, as the log's size in percent of its live bytes. It is low so
 /// that garbage never causes a put to be refused, but above 100 because every batch has a few bytes of overhead.

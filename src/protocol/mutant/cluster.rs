@@ -105,6 +105,13 @@ with_strong_bugs! {
     /// A write is acknowledged although it loses to an earlier write with a higher timestamp. Its timestamp should be
     /// raised first.
     SkipRaise,
+    /// A write keeps a timestamp that is ahead of the cluster's time, and wins over later writes.
+    TakeFastStamp,
+    /// A timestamp is lowered to the time of the write's arrival instead of its sending. An attempt that has waited in
+    /// a socket then wins over what its client has written since.
+    StampAtArrival,
+    /// A write of the HTTP or Redis port keeps the timestamp of its node's slow clock, and loses to earlier writes.
+    KeepSlowStamp,
     /// A tombstone is removed without the round (fence round) that first makes all nodes refuse older copies of the
     /// key.
     ReapWithoutFence,

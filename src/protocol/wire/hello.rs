@@ -50,6 +50,9 @@ pub const KEYSPACE_STATES: u64 = 512;
 pub const LEVEL_TWELVE: u64 = 1024;
 /// The bit of `capabilities` for tables that mark mirrors' copies, and for the refusal of a write to such a copy.
 pub const COPIES: u64 = 2048;
+/// The bit of `capabilities` that marks a client which stamps a write again if its stamp is refused. A node lowers the
+/// stamps of other clients instead.
+pub const RESTAMPS: u64 = 4096;
 /// All capabilities of this build.
 const CAPABILITIES: u64 = PACKS
     | EXPIRY_TIMES
@@ -209,6 +212,12 @@ impl Hello {
     #[must_use]
     pub fn is_inside(&self) -> bool {
         self.capabilities & INSIDE != 0
+    }
+
+    /// Whether the dialer is a client that stamps a write again if its stamp is refused.
+    #[must_use]
+    pub fn restamps(&self) -> bool {
+        self.capabilities & RESTAMPS != 0
     }
 
     /// A Hello with this build's versions and capabilities.

@@ -251,7 +251,12 @@ impl Driver for Process<'_> {
                 server.reply(None, conn, request, &ClientReply::Error(text.to_owned()));
                 None
             }
-            Event::Opened { conn, hello } => opened(server, conn, hello),
+            Event::Opened { conn, hello } => {
+                if hello.restamps() {
+                    self.node.note_restamping(conn);
+                }
+                opened(server, conn, hello)
+            }
             Event::Received { conn, role: Role::Peer(from) | Role::PeerBulk(from), frame } => {
                 let message = PeerRequest::decode(frame.kind, frame.body);
                 let message = message.inspect_err(|error| server.reject(conn, error)).ok();

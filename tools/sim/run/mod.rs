@@ -16,7 +16,7 @@ pub(crate) use contents::value_on;
 
 use super::checks::check;
 use super::climate::Climate;
-use super::clocks::Clocks;
+use super::clocks::{Clocks, client_error_ms};
 use super::leases::Leasing;
 use super::process::ProcId;
 use super::strong::{Strong, StrongReport};
@@ -294,6 +294,7 @@ impl Run {
         let each = eventual / self.shape.clients;
         for at in 0..self.shape.clients {
             let proc = self.world.add(&format!("client{at}"));
+            self.world.procs[proc.0].wall_skew_ms += client_error_ms(self.settings.seed, at);
             self.drivers.push(Driver::new(proc, each));
             self.start(proc);
         }

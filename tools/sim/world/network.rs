@@ -131,6 +131,9 @@ impl World {
         }
         if welcome.is_some_and(|welcome| welcome.server != Server::Manager) {
             self.tell_node(listener, node::io::Input::Opened { conn: ConnId(id), sent_us });
+            if let (LinkKey::Server(_), Running::Node(node)) = (link, &mut self.procs[listener.0].running) {
+                node.note_restamping(ConnId(id));
+            }
         }
         let arrives = self.now_us + self.latency();
         self.at(arrives, What::Answered { conn: id, welcome });

@@ -56,7 +56,6 @@ use frames::Frames;
 use gtstore_engine::{
     Damage, DiskEvent, Engine, EngineSettings, FileName, Recovered, RecoveryError, Storage, Ticket, is_full,
 };
-use gtstore_protocol::clock::HybridClock;
 use gtstore_protocol::limits::BATCH_REQUESTS_MAX;
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::{Mutant, Planted};
@@ -80,7 +79,6 @@ use vote::Voter;
 pub struct Replica {
     pub engine: Engine,
     pub identity: Identity,
-    pub clock: HybridClock,
     pub recent: RecentWrites,
     pub ledger: Ledger,
     pub trust: Trust,
@@ -159,7 +157,6 @@ impl Replica {
             trust: Trust::new(&raised),
             voter: Voter::default(),
             identity: raised.identity,
-            clock: HybridClock::default(),
             recent: RecentWrites::new(options.budget),
             ledger: Ledger::default(),
             identity_ticket: Ticket::default(),

@@ -78,8 +78,8 @@ impl Replica {
                 } else {
                     base.view.check_owner(record.place, Some(key.bytes))
                 };
-                let stored = checked
-                    .and_then(|durability| self.store_record(record, *key, durability, &mut outcome, base));
+                let stored =
+                    checked.and_then(|durability| self.store_record(record, *key, durability, &mut outcome));
                 outcome.add(stored);
             }
         }
@@ -179,7 +179,6 @@ impl Replica {
         key: HashedKey<'_>,
         durability: Durability,
         outcome: &mut Outcome,
-        base: &Base,
     ) -> Result<Option<Exception>, Refusal> {
         // An outdated shard is about to be replaced by another owner's copy.
         if self.trust.is_outdated(key.shard) || self.engine.is_disk_behind(durability) {
@@ -190,7 +189,6 @@ impl Replica {
         if self.planted.is(Mutant::DropReplicaWrite) {
             return Ok(None);
         }
-        self.clock.observe(object.highest_stamp(), base.now.wall);
         let merged =
             self.engine.merge_found((key, &self.engine.find(key)), object, Some(record.body), durability);
         if merged.changed || !self.planted.is(Mutant::AckUnchangedAtOnce) {

@@ -22,6 +22,7 @@ use gtstore_engine::lookup::Unordered;
 use gtstore_protocol::limits::REQUEST_TTL_MS_MAX;
 use gtstore_protocol::types::{ConnId, Instant};
 use gtstore_protocol::wire::peer::TimeLeft;
+use std::collections::BTreeSet;
 
 const WINDOW_US: u64 = 60_000_000;
 /// How often the baseline is revised, in microseconds, from the messages that cannot have queued at this node (*calm*
@@ -45,6 +46,8 @@ const FAR_US: u64 = 1 << 60;
 #[derive(Debug)]
 pub struct Freshness {
     links: Unordered<ConnId, Offsets>,
+    /// The connections whose clients stamp a write again if its stamp is refused.
+    restamping: BTreeSet<ConnId>,
     /// Whether the last turn drained all sockets, so that messages read now have not queued here.
     is_calm: bool,
     /// If the loop wakes after this time, it was stalled.
@@ -75,7 +78,8 @@ struct Offsets {
 impl Default for Freshness {
     fn default() -> Self {
         let (awake_until, behind_until) = (Instant(u64::MAX), Instant(0));
-        Self { links: Unordered::default(), is_calm: false, awake_until, behind_until, last: None }
+        let (links, restamping) = Default::default();
+        Self { links, restamping, is_calm: false, awake_until, behind_until, last: None }
     }
 }
 
@@ -99,6 +103,11 @@ impl Freshness {
     /// Forgets a connection on which no more messages will come.
     pub fn closed(&mut self, conn: ConnId) {
         self.links.remove(&conn);
+        self.restamping.remove(&conn);
+    }
+
+    pub fn note_restamping(&mut self, conn: ConnId) {
+        self.restamping.insert(conn);
     }
 
     /// Ends a turn of the loop. `is_calm` says that the turn was short and drained all sockets. The next turn begins by
@@ -130,6 +139,16 @@ impl Freshness {
     /// A request's deadline by this node's clock; `None` if that has passed.
     pub fn deadline(&mut self, conn: ConnId, now: Instant, time_left: TimeLeft) -> Option<Instant> {
         self.arrival(conn, now, time_left).deadline
+    }
+
+    /// The wait of the request that has just [arrived](Self::arrival), in microseconds; 0 if it came another way.
+    #[inline]
+    pub fn last_wait_us(&self, conn: ConnId) -> u64 {
+        self.last.filter(|&((of, ..), _)| of == conn).map_or(0, |(_, arrival)| arrival.waited_us)
+    }
+
+    pub fn restamps(&self, conn: ConnId) -> bool {
+        self.restamping.contains(&conn)
     }
 
     /// Detects a stall of the loop.

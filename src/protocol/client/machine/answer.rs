@@ -178,7 +178,8 @@ impl Client {
     /// strong. Any other context has the timestamp of the key's last write, which advances the client's clock.
     fn observe(&mut self, now: Now, row: &Row, context: &Context) {
         match context.version().and(row.terms()) {
-            Some(terms) => self.strong.note(&terms.keyspace),
+            Some(terms) if self.strong.contains(&terms.keyspace) => {}
+            Some(terms) => _ = self.strong.insert(terms.keyspace.clone()),
             None => {
                 self.clock.observe(context.stamp, now.wall);
                 self.note_eventual(row);
@@ -206,7 +207,8 @@ impl Client {
         if matches!(reason, Rejection::NoQuorum | Rejection::Unconfirmed | Rejection::NotServing { .. }) {
             self.leave(now, server, out);
         }
-        let in_doubt = self.is_in_doubt(&row) && reason.fault() != Fault::Caller;
+        let in_doubt =
+            (self.is_in_doubt(&row) && reason.fault() != Fault::Caller) || row.awaits_its_stamp(reason);
         if reason == Rejection::Unconfirmed && !in_doubt && self.is_worth_classifying(now, &row) {
             (row.trouble, row.avoid) = (Trouble::Refused(reason, by), Some(server));
             (row.phase, row.wake) = (Phase::Classifying, row.deadline);
@@ -288,7 +290,7 @@ impl Client {
     ) {
         let in_time = row.deadline.ms_left(now.mono) >= CLIENT_RETRY_WORTH_MS;
         row.attempt_failed(reason);
-        if (reason.may_pass() && in_time) || self.is_in_doubt(&row) {
+        if (reason.may_pass() && in_time) || self.is_in_doubt(&row) || row.awaits_its_stamp(reason) {
             row.trouble = Trouble::Refused(reason, by);
             return self.park(id, row);
         }
@@ -316,6 +318,7 @@ impl Client {
     /// Records a server's list of contacts, which are the nodes that the client can send its requests to.
     fn meet(&mut self, now: Now, info: &ContactInfo) {
         self.clock.observe(info.stamp, now.wall);
+        self.corrections.note_contact(info.stamp.wall(), Now { mono: self.time.to_true(now.mono), ..now });
         self.number = info.client_number;
         for &seed in &self.seeds {
             let Some(peer) = self.servers.peer_mut(seed).filter(|peer| peer.link == Link::Up) else {

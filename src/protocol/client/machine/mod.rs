@@ -5,8 +5,8 @@
 //!
 //! Reading order: `check` (calls rejected locally), `row` (a call in flight), this file (inputs), `place`
 //! (choosing a server and sending), `answer` (replies), `route` and `servers` (what is known about the
-//! cluster), `budget` (retries), `time` (the clock for deadlines), `names` (operation ids), `strong`, `bundle` (many
-//! puts in one request).
+//! cluster), `budget` (retries), `time` (the clock for deadlines), `names` (operation ids), `stamps`, `strong`,
+//! `bundle` (many puts in one request).
 //!
 //! Import and export turn on [`Client::insist`]: their calls are retried for ten seconds while nodes are down or
 //! overloaded, a write under its original operation id. No user is waiting for any single one of those calls.
@@ -22,6 +22,7 @@ mod place;
 mod route;
 mod row;
 mod servers;
+mod stamps;
 mod strong;
 #[cfg(test)]
 mod tests;
@@ -43,8 +44,8 @@ use names::Names;
 use route::Route;
 use row::{Applied, Job, Left, Owner, Patience, Phase, Row, RowId, Trouble};
 use servers::{Dial, Link, Servers};
+use stamps::Corrections;
 use std::collections::{BTreeMap, BTreeSet};
-use strong::StrongKeyspaces;
 use time::CallTime;
 
 /// The settings of a [`Client`].
@@ -88,7 +89,9 @@ pub struct Client {
     last_row: u64,
     last_request: u64,
     names: Names,
-    strong: StrongKeyspaces,
+    /// The names of the keyspaces that replies have shown to be strong.
+    strong: BTreeSet<String>,
+    corrections: Corrections,
     bundles: Bundles,
     number: u32,
     insists: bool,
@@ -127,7 +130,8 @@ impl Client {
             last_row: 0,
             last_request: 0,
             names: Names::new(options.id),
-            strong: StrongKeyspaces::default(),
+            strong: BTreeSet::new(),
+            corrections: Corrections::default(),
             bundles: Bundles::default(),
             number: 0,
             insists: false,

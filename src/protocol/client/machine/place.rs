@@ -334,6 +334,7 @@ impl Client {
 
     /// Marks a write as sent. The first time, assigns the operation id and stamp that all attempts keep.
     fn name_write(&mut self, now: Now, row: &mut Row) {
+        let is_strong = self.corrections.any() && self.is_strong_write(row);
         let Job::Write { terms, write, applied } = &mut row.job else { return };
         if *applied == Applied::Unsent {
             // The write's timestamp must exceed that of its context. The context of a strong key is ignored here,
@@ -341,8 +342,9 @@ impl Client {
             let seen = write.context.as_ref().filter(|context| context.version().is_none());
             let floor = seen.map(|context| context.stamp).unwrap_or_default();
             write.op = self.names.take();
-            let corrected = self.strong.stamp(&terms.keyspace, self.time.to_true(now.mono));
-            write.stamp = corrected.unwrap_or_else(|| self.clock.stamp(now.wall, floor));
+            let own = self.clock.stamp(now.wall, floor);
+            write.stamp =
+                self.corrections.stamp(&terms.keyspace, is_strong, own, self.time.to_true(now.mono));
         }
         *applied = Applied::Maybe;
     }

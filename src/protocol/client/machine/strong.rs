@@ -1,4 +1,4 @@
-//! What differs for writes to strong keyspaces: they are safe to repeat, and their stamps follow the cluster's time.
+//! What differs for writes to strong keyspaces, which are safe to repeat, and what follows the refusal of a stamp.
 //!
 //! A strong key keeps a receipt of each recent write, and answers a repeat from it. The stamp tells the key whether
 //! such a receipt could have been dropped already.
@@ -7,31 +7,9 @@ use super::Client;
 use super::row::{Applied, Job, Phase, Row, RowId};
 use crate::client::io::Output;
 use crate::limits::{CLIENT_RETRIES_MAX, CLIENT_RETRY_WORTH_MS};
-use crate::types::{Instant, Now, Stamp, WallMs};
+use crate::types::{Now, Stamp};
 use crate::version::Context;
 use crate::wire::client::{Payload, Rejection};
-use std::collections::BTreeMap;
-
-/// The names of the keyspaces that replies have shown to be strong. If a keyspace has refused a write because the
-/// client's clock was wrong, its entry has the cluster's time from that refusal, and the monotonic time at which the
-/// refusal arrived.
-#[derive(Debug, Default)]
-pub(crate) struct StrongKeyspaces(BTreeMap<String, Option<(WallMs, Instant)>>);
-
-impl StrongKeyspaces {
-    pub(crate) fn note(&mut self, keyspace: &str) {
-        if !self.0.contains_key(keyspace) {
-            self.0.insert(keyspace.to_owned(), None);
-        }
-    }
-
-    /// A write timestamp based on the cluster's clock. `None` unless the keyspace has refused a timestamp from the
-    /// client's own clock.
-    pub(crate) fn stamp(&self, keyspace: &str, now: Instant) -> Option<Stamp> {
-        let (time, heard) = (*self.0.get(keyspace)?)?;
-        Some(Stamp::at(WallMs(time.0 + now.micros_since(heard) / 1000)))
-    }
-}
 
 impl Client {
     /// Whether the call is a write to a strong keyspace, which is applied at most once however often it is sent.
@@ -40,7 +18,7 @@ impl Client {
         let listed = || self.route.table()?.keyspace(&terms.keyspace);
         row.payload().is_some_and(Payload::needs_strong)
             || write.context.as_ref().and_then(Context::version).is_some()
-            || self.strong.0.contains_key(&terms.keyspace)
+            || self.strong.contains(&terms.keyspace)
             || listed().is_some_and(|(id, _)| id.is_strong())
     }
 
@@ -51,7 +29,7 @@ impl Client {
             .terms()
             .filter(|terms| !terms.keyspace.is_empty() && !row.payload().is_some_and(Payload::needs_strong));
         if let Some(terms) = named {
-            self.strong.0.remove(&terms.keyspace);
+            self.strong.remove(&terms.keyspace);
             self.route.forget_strong(&terms.keyspace);
         }
     }
@@ -97,7 +75,11 @@ impl Client {
     /// Records the cluster's time, which a node has sent when it refused this call's timestamp as too far off.
     pub(super) fn learn_time(&mut self, now: Now, row: &Row, time: Stamp) {
         if let Some(terms) = row.terms() {
-            self.strong.0.insert(terms.keyspace.clone(), Some((time.wall(), self.time.to_true(now.mono))));
+            self.corrections.note_refusal(
+                &terms.keyspace,
+                time.wall(),
+                Now { mono: self.time.to_true(now.mono), ..now },
+            );
         }
     }
 
@@ -120,6 +102,12 @@ impl Row {
         reason == Rejection::WrongClock
             && matches!(self.job, Job::Write { applied: Applied::No, .. })
             && self.restamps < CLIENT_RETRIES_MAX
+    }
+
+    /// Whether a stamp was refused that must stay, because an earlier attempt with it may have been applied. The write
+    /// is then repeated until its deadline, by which the cluster's time may have reached the stamp.
+    pub(super) fn awaits_its_stamp(&self, reason: Rejection) -> bool {
+        reason == Rejection::WrongClock && matches!(self.job, Job::Write { applied: Applied::Maybe, .. })
     }
 }
 

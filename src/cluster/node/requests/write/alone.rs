@@ -134,7 +134,7 @@ impl Write {
             return Step::Wait;
         };
         if held.has(dot) {
-            object.raise(dot, env.replica.clock.stamp(env.base.now.wall, higher));
+            object.raise(dot, higher.next());
         }
         let member = self.only();
         (member.may_raise, member.context.stamp) = (false, member.context.stamp.max(object.highest_stamp()));

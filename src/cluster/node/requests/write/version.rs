@@ -122,14 +122,12 @@ fn dead_siblings(checked: &Checked, held: &Outline, env: &Env) -> Vec<Dot> {
 }
 
 /// The sibling for a new write. It gets the client's stamp, which is the same in every attempt, raised above `replaced`
-/// if necessary. Only a stamp that is far ahead of this node's clock is lowered. With a tight limit, coordinators would
-/// stamp attempts differently, and a later attempt could beat the write that replaced the first.
+/// if necessary. The node that the client asked has [checked it](crate::intake) against the cluster's time.
 #[inline]
-fn new_sibling<'a>(write: &WriteRef<'a>, dot: Dot, replaced: Stamp, env: &mut Env) -> SiblingRef<'a> {
+fn new_sibling<'a>(write: &WriteRef<'a>, dot: Dot, replaced: Stamp, env: &Env) -> SiblingRef<'a> {
     let wall = env.base.now.wall;
     let ceiling = Stamp::at(WallMs(wall.0.saturating_add(STAMP_AHEAD_MS_MAX)));
     let stamp = write.stamp.min(ceiling).max(replaced.next());
-    env.replica.clock.observe(stamp, wall);
     let expiry = write.value.and(write.ttl_ms).map(|ttl_ms| wall.expiry_after(ttl_ms));
     Sibling { dot, stamp, expiry, content: write.value }
 }

@@ -5,7 +5,10 @@ use crate::tests::cluster::{CALLER, Cluster};
 use crate::tests::terms;
 use gtstore_protocol::types::{ClientId, KeyspaceId, OpId, RequestId, Shard, Stamp};
 use gtstore_protocol::version::Content;
-use gtstore_protocol::wire::client::{ClientRequest, DataRequest, Terms, Write};
+use gtstore_protocol::wire::Message;
+use gtstore_protocol::wire::client::{ClientRequest, DATA_REQUEST, DataRequest, Terms, Write};
+use gtstore_protocol::wire::codec::Writer;
+use gtstore_protocol::wire::frame::Frame;
 use gtstore_protocol::wire::peer::TimeLeft;
 
 impl Cluster {
@@ -52,11 +55,18 @@ impl Cluster {
         self.node(at).engine().outline(self.shard(), &terms().key).is_some()
     }
 
-    fn serve(&mut self, at: u32, request: DataRequest) -> String {
+    /// Hands a node a request that was sent at `sent_us`, as the frame in which it comes from a socket.
+    pub(super) fn send_frame(&mut self, at: u32, sent_us: u64, request: DataRequest) -> RequestId {
         self.calls += 1;
-        let (id, time_left) = (RequestId(self.calls), TimeLeft { ttl_ms: 2000, sent_us: self.now().mono.0 });
-        let message = ClientRequest::Data { time_left, request };
-        self.tell(at, Input::Client { conn: CALLER, request: id, message });
+        let (id, mut body) = (RequestId(self.calls), Writer::default());
+        ClientRequest::Data { time_left: TimeLeft { ttl_ms: 2000, sent_us }, request }.encode(&mut body);
+        let frame = Frame { kind: DATA_REQUEST, request: id, body: body.into_bytes() };
+        self.tell(at, Input::Requests(vec![(CALLER, frame)]));
+        id
+    }
+
+    fn serve(&mut self, at: u32, request: DataRequest) -> String {
+        let id = self.send_frame(at, self.now().mono.0, request);
         self.answer(id)
     }
 }

@@ -89,7 +89,8 @@ fn a_write_that_only_an_absent_owner_has_loses_to_a_later_delete() {
 #[test]
 fn a_tombstone_whose_stamp_only_one_clock_has_reached_holds_up_no_other() {
     const AHEAD_MS: u64 = 36_000_000;
-    let mut cluster = Cluster::of_three(Planted::NONE);
+    // A node takes such a stamp only while it does not know the cluster's time.
+    let mut cluster = Cluster::of_three(Planted::one(Mutant::TakeFastStamp));
     cluster.host(1).clock_error_ms = AHEAD_MS as i64;
     let stamp = Stamp::at(WallMs(cluster.now().wall.0 + AHEAD_MS));
     let ahead = Write { stamp, ..cluster.new_write(Content::Tombstone) };

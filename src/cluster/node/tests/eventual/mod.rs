@@ -5,6 +5,7 @@ mod calls;
 mod copies;
 mod damage;
 mod deletes;
+mod stamps;
 mod writes;
 
 use super::cluster::Cluster;

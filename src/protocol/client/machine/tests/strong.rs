@@ -177,3 +177,16 @@ fn a_transaction_stays_with_a_live_server_and_leaves_a_silent_one() {
     let (other, _, repeat) = world.sent();
     assert!(other != addr && write_of(&repeat).attempt == 1);
 }
+
+#[test]
+fn a_refused_retry_keeps_its_stamp_in_any_keyspace_and_is_unknown_at_its_deadline() {
+    let mut world = World::new(Routing::Forwarder);
+    world.call(put("k"));
+    let first = write_of(&world.sent().2);
+    world.close("n1");
+    while world.done.is_empty() {
+        assert_eq!(world.refuse_stamp(WallMs(9000)).stamp, first.stamp);
+        world.pass_until_sent_or_done();
+    }
+    assert_eq!(world.outcome().unwrap_err().kind, ErrorKind::Unknown);
+}
