@@ -88,6 +88,7 @@ pub const CATCHES: &[Catch] = &[
     bug(ForgetTombstones, Eventual, 1, ""),
     bug(ReapWritesOfExcluded, Eventual, 73, ""),
     bug(ReturnUncompared, Eventual, 0, ""),
+    bug(TakeFastStamp, Eventual, 6, "ahead of the cluster's time"),
     bug(HintExcluded, Eventual, 0, ""),
     bug(TakeAnyContext, Eventual, 0, ""),
     bug(TrustFailedSync, Eventual, 0, ""),

@@ -48,6 +48,10 @@ pub(super) fn check(
             if matches!(op.told, Told::Values(..)) {
                 judge.covers_acknowledged(op, &mut broken);
             }
+            let true_ms = || world.procs[0].now(op.start_us).wall.0;
+            if is_time_right && op.given.stamp.wall().0 > true_ms() + judge.stamp_error_us() / 1000 {
+                broken.push(judge.say(op, "a stamp was taken that is ahead of the cluster's time"));
+            }
             if op.is_foreign && matches!(op.told, Told::Stored(_)) {
                 broken.push(judge.say(op, "a context of another cluster was taken"));
             }
@@ -258,6 +262,11 @@ impl Judge<'_> {
         }
     }
 
+    /// How far apart the stamps of two writes of one instant may be, while the servers' clocks are right.
+    fn stamp_error_us(&self) -> u64 {
+        STAMP_SKEW_MS_MAX * 1000 + TIME_UNSURE_US + 2 * self.skew_us
+    }
+
     /// The writes that may have left what a read has found in an `lww` keyspace.
     fn sources_of(&self, read: &Op, values: &[(Dot, bytes::Bytes)]) -> impl Iterator<Item = &Op> {
         self.ops.iter().copied().filter(move |op| match values.first() {
@@ -273,7 +282,7 @@ impl Judge<'_> {
     /// acknowledged one began. That holds whatever the clients' clocks say, and whether either write has been retried,
     /// has counted fallbacks or has missed its quorum. A restored directory may bring a deleted key back.
     fn last_write_stands(&self, read: &Op, values: &[(Dot, bytes::Bytes)], broken: &mut Vec<String>) {
-        let unsure_us = STAMP_SKEW_MS_MAX * 1000 + TIME_UNSURE_US + 2 * self.skew_us;
+        let unsure_us = self.stamp_error_us();
         let done_us = self.sources_of(read, values).map(|write| self.done_us(write)).max().unwrap_or(0);
         let stands = |write: &Op| write.start_us > done_us + unsure_us && !self.may_have_expired(write, read);
         let newer = self.known_to(read).find(|(write, _)| stands(write));
