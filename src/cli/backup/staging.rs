@@ -137,8 +137,7 @@ impl Staging {
         if original.lost_pops == LostPops::Return && table.level < Level::TWELVE {
             choice.lost_pops = None;
             say(format_args!(
-                "note: the keyspace {name:?} returned lost pops, which needs level 12. Once this cluster's upgrade is \
-                 finished, run 'gtstore keyspace set {name} --lost-pops return'"
+                "note: the keyspace {name:?} drops lost pops until this cluster's upgrade is finished"
             ));
         }
         if original.reads == Reads::Leased && table.level < Level::TWELVE {

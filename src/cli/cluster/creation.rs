@@ -34,6 +34,8 @@ impl Original<'_> {
             if name == Keyspace::DEFAULT { table.usual_n() } else { had.n.max(table.usual_n()).min(table.n) };
         let is_default = self.keyspace.is_unsynced_by_default(self.id, self.limits, self.level);
         let is_database = Keyspace::is_database_name(&self.keyspace.name);
+        // Below level 13, `drop` may be only an earlier default. It then lasts as long as it would in its own cluster.
+        let keeps_drop = self.level >= Level::THIRTEEN || (is_database && table.level < Level::THIRTEEN);
         KeyspaceChoice {
             settings: SettingsChoice {
                 n: Some(n),
@@ -44,7 +46,7 @@ impl Original<'_> {
                 strong: self.id.is_strong(),
             },
             placement: Some(self.placement).filter(|&it| is_database || it == Placement::Together),
-            lost_pops: Some(self.lost_pops).filter(|&it| is_database || it == LostPops::Return),
+            lost_pops: Some(self.lost_pops).filter(|&it| it == LostPops::Return || keeps_drop),
             reads: Some(self.reads),
             ..KeyspaceChoice::default()
         }

@@ -12,12 +12,12 @@ use crate::{suggest, terminal};
 use gtstore_admin::json::json_keyspace;
 use gtstore_admin::survey::{self, Replies};
 use gtstore_admin::usage;
-use gtstore_client::{Error, KeyspaceId, KeyspaceInfo, Store, Target};
+use gtstore_client::{Error, KeyspaceInfo, Store, Target};
 use gtstore_protocol::client::keyspaces::{KeyspaceCall, KeyspaceDetails};
 use gtstore_protocol::limits::REPLICAS_MAX;
 use gtstore_protocol::ring::{
-    Edit, Keyspace, KeyspaceChoice, KeyspaceLimits, KeyspaceSettings, Level, LostPops, NameError, Placement,
-    Reads, SettingsChoice, Table,
+    Edit, Keyspace, KeyspaceChoice, KeyspaceLimits, KeyspaceSettings, LostPops, NameError, Placement, Reads,
+    SettingsChoice, Table,
 };
 use gtstore_protocol::text::human_bytes;
 use serde_json::Value;
@@ -128,7 +128,7 @@ fn print(out: &mut Output<'_>, keyspace: &KeyspaceInfo, details: KeyspaceDetails
     let KeyspaceInfo { id, name, settings, .. } = keyspace;
     let mut words = settings_words(settings, id.is_strong()).to_vec();
     words.extend((placement == Placement::Together).then(|| placement.to_string()));
-    words.extend((lost_pops == LostPops::Return).then(|| "returns lost pops".to_owned()));
+    words.extend((id.is_strong() && lost_pops == LostPops::Drop).then(|| "drops lost pops".to_owned()));
     words.extend((reads == Reads::Leased).then(|| "leased reads".to_owned()));
     words.extend((limits != KeyspaceLimits::DEFAULT).then(|| limits.to_string()));
     words.extend(next_n.map(|n| format!("changing to n {n}")));
@@ -216,8 +216,7 @@ pub(super) fn print_all(store: &mut Store, out: &mut Output<'_>, table: &Table) 
     // The columns of limits are shown only if some keyspace has limits.
     let columns = if table.limits.is_empty() { 6 } else { titles.len() };
     let has_placements = has_sizes && !table.homes.is_empty();
-    let has_lost_pops =
-        has_sizes && (!table.returning.is_empty() || dropping_databases(table).next().is_some());
+    let has_lost_pops = has_sizes && table.dropping_pops().next().is_some();
     let has_reads = has_sizes && table.leased().next().is_some();
     let size = |bytes: u64| match bytes {
         0 => "-".to_owned(),
@@ -253,11 +252,4 @@ pub(super) fn print_all(store: &mut Store, out: &mut Output<'_>, table: &Table) 
     );
     titles.extend(has_reads.then_some("Reads"));
     out.rows(&titles, &[1, 2, 3, columns, columns + 1], rows)
-}
-
-/// The names of the numbered Redis databases that drop lost pops, although the cluster's level lets them return them.
-pub(super) fn dropping_databases(table: &Table) -> impl Iterator<Item = &str> {
-    let drops = |id: KeyspaceId| table.level >= Level::TWELVE && id.is_strong() && !table.returns_pops(id);
-    let dropping = table.keyspaces.iter().filter(move |&(&id, _)| drops(id));
-    dropping.map(|(_, keyspace)| keyspace.name.as_str()).filter(|name| Keyspace::is_database_name(name))
 }

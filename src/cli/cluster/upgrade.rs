@@ -2,7 +2,6 @@
 //! compatibility level, which turns on the newer formats.
 
 use super::driver::{Driver, label};
-use super::keyspace::dropping_databases;
 use crate::ask::ask_labels;
 use crate::direct::Endpoint;
 use crate::exit::{CommandResult, Exit, Failure, warn};
@@ -10,9 +9,9 @@ use crate::output::{Output, cell, table};
 use crate::{interrupt, terminal};
 use gtstore_admin::names::Names;
 use gtstore_admin::upgrade::{self, NextStep, Row, Surveying, Unfinished, Upgrade};
-use gtstore_client::{Store, Target};
+use gtstore_client::Store;
 use gtstore_protocol::limits::cli::PROBE_EVERY;
-use gtstore_protocol::ring::Level;
+use gtstore_protocol::ring::{Level, Table};
 use gtstore_protocol::wire::client::v1;
 use gtstore_server::console::say;
 use std::io::IsTerminal;
@@ -54,6 +53,9 @@ pub(crate) fn finish(store: &mut Store, out: &mut Output<'_>, keeps_durability: 
         say(note);
         terminal::confirm("Finish the upgrade?", !std::io::stdin().is_terminal())?;
     }
+    let tables = driver.contact.table.iter();
+    let dropping =
+        Vec::from_iter(tables.flat_map(Table::dropping_pops_by_default).map(|(_, name)| name.to_owned()));
     let finished = driver
         .run(store, upgrade::finish(driver.contact.clone(), None, keeps_durability))?
         .map_err(|why| match why {
@@ -66,21 +68,14 @@ pub(crate) fn finish(store: &mut Store, out: &mut Output<'_>, keeps_durability: 
     await_level(store, &mut driver, finished.servers, level)?;
     let when = if finished.is_raised { "now" } else { "already" };
     out.report(&format!("OK, the cluster is at level {level} {when}\n"), &[vec![level.to_string()]], json)?;
-    note_lost_pops(store);
-    Ok(())
-}
-
-/// Names the Redis databases that still drop lost pops. The upgrade has succeeded, so a missing table is no error.
-fn note_lost_pops(store: &mut Store) {
-    let Ok(table) = store.table(Target::Manager) else { return };
-    let command = |name| format!("\n  gtstore keyspace set {name} --lost-pops return");
-    let commands: String = dropping_databases(&table).map(command).collect();
-    if !commands.is_empty() {
+    if !dropping.is_empty() {
         say(format_args!(
-            "note: these Redis databases lose a popped job if its node fails before it replies. To have such jobs \
-             returned, so that they may come twice instead, run:{commands}"
+            "note: these keyspaces now return a popped element that may not have reached its client: {}. To have one \
+             drop such elements again, run 'gtstore keyspace set NAME --lost-pops drop'",
+            dropping.join(", ")
         ));
     }
+    Ok(())
 }
 
 /// Waits until the servers that answer are at the level, and warns of those that are still behind after the timeout.

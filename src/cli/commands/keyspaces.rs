@@ -211,8 +211,8 @@ they are served, and needs all nodes. 'gtstore cluster cancel' calls it off.
 
 A pop is lost if it has taken an element from a list or sorted set, and its reply may not have
 reached the client, as when a node fails. With '--lost-pops return' the element goes back, and
-may come twice. With 'drop' it is gone. New Redis databases (redis-0 and so on) have 'return',
-and other keyspaces 'drop'. 'return' needs a strong keyspace, and a cluster at level 12.
+may come twice. With 'drop' it is gone. A strong keyspace has 'return' by default, and an
+eventual one has no lists.
 
 A majority confirms each read of a strong keyspace, which takes a round trip. With '--reads
 leased' the leader answers alone, which suits caches and sessions. A failover then takes up to

@@ -83,8 +83,8 @@ old level, so any server may step back to the old program until the upgrade is f
   --finish      raise the level, which turns the new features on. Every node must be connected
                 and upgraded. It cannot be undone: old programs then refuse the data directories.
                 Redis databases with the durability os get sync, unless they evict keys. They
-                are listed first, and at a terminal you are asked. It also names the databases
-                that do not return lost pops, as new ones do
+                are listed first, and at a terminal you are asked. All strong keyspaces then
+                return lost pops, and those that did not are listed afterwards
   --keep-durability
                 with --finish: leave the durability of all Redis databases as it is
 

@@ -33,7 +33,7 @@ use gtstore_protocol::client::{Call, Item};
 use gtstore_protocol::limits::REQUEST_TTL_MS;
 use gtstore_protocol::mutant::Planted;
 use gtstore_protocol::ring::{
-    KeyspaceChoice, KeyspaceLimits, Level, LimitsChoice, LostPops, Placement, SettingsChoice, Table,
+    KeyspaceChoice, KeyspaceLimits, Level, LimitsChoice, Placement, SettingsChoice, Table,
 };
 use gtstore_protocol::types::KeyspaceId;
 use gtstore_server::console::say;
@@ -145,10 +145,7 @@ fn prepare(
         let inherited = original.choice(copy, &there);
         let choice = KeyspaceChoice {
             limits: limits_of_copy(&table, id),
-            // A promoted copy should lose no more jobs than its source. Otherwise it gets the default for its name.
-            lost_pops: inherited
-                .lost_pops
-                .filter(|&it| it == LostPops::Return && there.level >= Level::TWELVE),
+            lost_pops: inherited.lost_pops.filter(|_| there.level >= Level::TWELVE),
             reads: inherited.reads.filter(|_| there.level >= Level::TWELVE),
             ..inherited
         };

@@ -1,13 +1,13 @@
 //! Finishes a rolling upgrade: raises the cluster's feature level when an operator asks, if every member is connected
 //! and supports that level. The same table gives the Redis databases the durability `sync`, unless the operator
-//! declines.
+//! declines, and has every strong keyspace return lost pops.
 
 use super::io::{Finish, Output, UpgradeInput};
 use super::keyspaces::edit_logged;
 use super::{Manager, ReplyAddress, TOO_LATE};
 use bytes::Bytes;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, Level, Table};
+use gtstore_protocol::ring::{Durability, Edit, KeyspaceSettings, Level, LostPops, Table};
 use gtstore_protocol::types::{ConnId, Instant, NodeId};
 use gtstore_protocol::wire::client::ClientReply;
 use gtstore_protocol::wire::encode_table;
@@ -63,6 +63,9 @@ impl Manager {
             }
             let synced = KeyspaceSettings::strong(next.copies_of(id).now, Durability::Sync);
             edit_logged(&mut raised, id, &Edit::Set(synced))?;
+        }
+        for (id, _) in next.dropping_pops_by_default().filter(|_| finish.level >= Level::THIRTEEN) {
+            edit_logged(&mut raised, id, &Edit::LostPops(LostPops::Return))?;
         }
         log::info!("finishing the upgrade from level {} to level {}", self.table.level, finish.level);
         *next = raised;

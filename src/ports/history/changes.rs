@@ -76,7 +76,7 @@ fn of_keyspace(before: &Table, now: &Table, id: KeyspaceId) -> Option<Deed> {
         let limits = table.limits.get(&id).map(|limits| format!(", {limits}")).unwrap_or_default();
         let is_together = table.next_placement(id).unwrap_or(table.placement_of(id)) == Placement::Together;
         let placement = if is_together { ", together" } else { "" };
-        let pops = if table.returns_pops(id) { ", returns lost pops" } else { "" };
+        let pops = if id.is_strong() && !table.returns_pops(id) { ", drops lost pops" } else { "" };
         let reads = if table.reads_of(id) == Reads::Leased { ", leased reads" } else { "" };
         Some((
             keyspace.name.as_str(),

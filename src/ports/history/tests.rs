@@ -220,9 +220,9 @@ fn a_change_of_what_becomes_of_lost_pops_is_an_event() {
     let id = world.table.create_keyspace("jobs", KeyspaceSettings::strong(1, Durability::Os)).unwrap();
     world.run(3);
     world.table.epoch.0 += 1;
-    world.table.edit_keyspace(id, &Edit::LostPops(LostPops::Return)).unwrap();
+    world.table.edit_keyspace(id, &Edit::LostPops(LostPops::Drop)).unwrap();
     world.run(3);
-    assert!(world.events("keyspace").last().unwrap().cause.ends_with("returns lost pops"));
+    assert!(world.events("keyspace").last().unwrap().cause.ends_with("drops lost pops"));
 }
 
 #[test]

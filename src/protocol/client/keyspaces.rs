@@ -391,13 +391,13 @@ mod tests {
         let settings = KeyspaceSettings::strong(1, crate::ring::Durability::Os);
         let bound = LimitsChoice { bytes_max: Some(1 << 30), ..LimitsChoice::default() };
         let create = KeyspaceCall::create(Table::new(ClusterId(1), 1, 1), "jobs", settings).unwrap();
-        let call = create.limited(bound).unwrap().with_lost_pops(Some(LostPops::Return)).unwrap();
+        let call = create.limited(bound).unwrap().with_lost_pops(Some(LostPops::Drop)).unwrap();
         let mut call = call.with_reads(Some(Reads::Leased)).unwrap();
         let id = KeyspaceId::FIRST_STRONG;
         let granted = || Ok(Answer::Told(ClientReply::KeyspaceCreated(id)));
         for (edit, said) in [
             (Edit::Limit(call.final_details().limits), "its limits and its policy for lost pops and its"),
-            (Edit::LostPops(LostPops::Return), "lost pops and its policy for reads are not set"),
+            (Edit::LostPops(LostPops::Drop), "lost pops and its policy for reads are not set"),
             (Edit::Reads(Reads::Leased), "but its policy for reads is not set"),
         ] {
             let Ok(Progress::Next(next)) = call.finish(granted()) else { panic!("{edit:?} is not sent") };

@@ -156,16 +156,16 @@ fn changes_renames_and_deletes_the_keyspace(browser: &Browser) {
     browser.press("Keyspaces");
     press("Change copy");
     browser.wait_for("dialog", "Lost pops");
-    browser.run("document.querySelector('[name=lost_pops]').value = arguments[0]", &["return"]);
+    browser.run("document.querySelector('[name=lost_pops]').value = arguments[0]", &["drop"]);
     browser.run("document.querySelector('[name=reads]').value = arguments[0]", &["leased"]);
     browser.fill("//input[@name='max_bytes']", "2 GiB\n");
     browser.wait_for(
         ".confirm pre",
-        "gtstore keyspace set copy --max-bytes 2GiB --lost-pops return --reads leased",
+        "gtstore keyspace set copy --max-bytes 2GiB --lost-pops drop --reads leased",
     );
     browser.press("Yes, change it");
     browser.wait_for("tbody", "2.00 GiB, refuses");
-    browser.wait_for("tbody", "returns lost pops, leased reads");
+    browser.wait_for("tbody", "drops lost pops, leased reads");
     press("Rename copy");
     browser.fill("//dialog//input[@name='name']", "old\n");
     browser.press("Yes, rename it");

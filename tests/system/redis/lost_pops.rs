@@ -3,7 +3,7 @@
 use super::bounds::keyspace;
 use super::client::Client;
 use crate::common::cluster::Cluster;
-use crate::common::secure::{complaint, gtstore, printed};
+use crate::common::secure::{complaint, gtstore};
 use crate::http::http;
 use serde_json::Value;
 use std::process::Output;
@@ -36,12 +36,15 @@ fn lost_pops(cluster: &Cluster, name: &str) -> Value {
 fn lost_pops_are_chosen_on_the_command_line_and_over_http() {
     let mut cluster = Cluster::new(1, 1);
     assert!(!keyspace(&cluster, "list").contains("Lost pops"));
-    assert!(keyspace(&cluster, "create redis-1 --strong").ends_with("sync, together, returns lost pops)"));
-    assert!(keyspace(&cluster, "create redis-2 --strong --lost-pops drop").ends_with("sync, together)"));
+    assert!(keyspace(&cluster, "create redis-1 --strong").ends_with("sync, together)"));
+    assert!(
+        keyspace(&cluster, "create redis-2 --strong --lost-pops drop")
+            .ends_with("together, drops lost pops)")
+    );
     keyspace(&cluster, "create plain --strong");
-    keyspace(&cluster, "create jobs --strong --lost-pops return --max-bytes 1GiB --placement together");
+    keyspace(&cluster, "create jobs --strong --lost-pops drop --max-bytes 1GiB --placement together");
     let all = ["redis-1", "redis-2", "plain", "jobs"].map(|name| lost_pops(&cluster, name));
-    assert_eq!(all, ["return", "drop", "drop", "return"]);
+    assert_eq!(all, ["return", "drop", "return", "drop"]);
     assert_eq!(lost_pops(&cluster, "default"), Value::Null);
     assert!(keyspace(&cluster, "list").contains("Lost pops"));
     assert!(!keyspace(&cluster, "list -o plain").contains("return"));
@@ -56,7 +59,7 @@ fn lost_pops_are_chosen_on_the_command_line_and_over_http() {
     assert_refused(&cluster, "keyspace create carts --lost-pops return", 2, "only a strong keyspace");
     assert_refused(&cluster, "keyspace set default --lost-pops return", 2, "only a strong keyspace");
     assert_refused(&cluster, "keyspace set jobs --lost-pops keep", 2, "return or drop");
-    assert!(keyspace(&cluster, "set redis-2 --lost-pops return").ends_with("returns lost pops)"));
+    assert!(keyspace(&cluster, "set redis-2 --lost-pops return").ends_with("sync, together)"));
 
     let mut web = http(&mut cluster.nodes[0]);
     for (method, target, status, words) in [
@@ -93,18 +96,21 @@ fn the_setting_of_lost_pops_survives_a_backup_and_waits_for_the_end_of_an_upgrad
         assert_eq!(lost_pops(&new, name), setting);
     }
 
-    let mut old = Cluster::at_old_level(1, 1);
-    let command = "gtstore keyspace set redis-0 --lost-pops return";
-    assert!(notes(&old, &format!("backup restore {backups} -k redis-0")).contains(command));
+    let old = Cluster::at_old_level(1, 1);
+    assert!(notes(&old, &format!("backup restore {backups} -k redis-0")).contains("drops lost pops until"));
+    keyspace(&old, "create mail --strong");
+    let old_backups = old.path("backups").display().to_string();
+    notes(&old, &format!("backup create {old_backups}"));
+    notes(&new, &format!("backup restore {old_backups} -k redis-0 --as redis-3"));
+    assert_eq!(lost_pops(&new, "redis-3"), "return");
     assert_refused(&old, "keyspace set redis-0 --lost-pops return", 1, "needs level 12");
     assert_refused(&old, "keyspace create jobs --strong --lost-pops return", 1, "needs level 12");
     assert!(!keyspace(&old, "list").contains("jobs"));
-    assert!(notes(&old, "cluster upgrade --finish").contains(command));
-    let mut client = Client::of(&mut old.nodes[0]);
-    assert_eq!([client.ask("SELECT 1"), client.ask("SET b 1")], ["OK", "OK"]);
-    assert_eq!(["redis-0", "redis-1"].map(|name| lost_pops(&old, name)), ["drop", "return"]);
-    printed(run(&old, command.trim_start_matches("gtstore ")));
+    assert!(notes(&old, "cluster upgrade --finish").contains("its client: redis-0, mail."));
+    assert_eq!(["redis-0", "mail"].map(|name| lost_pops(&old, name)), ["return"; 2]);
+    keyspace(&old, "set mail --lost-pops drop");
     assert_eq!(notes(&old, "cluster upgrade --finish"), "");
+    assert_eq!(lost_pops(&old, "mail"), "drop");
 }
 
 #[test]

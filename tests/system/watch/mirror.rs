@@ -88,11 +88,11 @@ fn a_string_over_the_usual_limit_arrives() {
 }
 
 #[test]
-fn a_new_copy_returns_lost_pops_and_has_leased_reads_like_its_source() {
+fn a_new_copy_drops_lost_pops_and_has_leased_reads_like_its_source() {
     let (source, target) = (Cluster::new(1, 1), Cluster::new(1, 1));
-    keyspace(&source, "create jobs --strong --lost-pops return --reads leased");
+    keyspace(&source, "create jobs --strong --lost-pops drop --reads leased");
     mirror(&source, &target, &["-k", "jobs"]).logged.after("caught up");
-    assert!(keyspace(&target, "create jobs --strong").contains("returns lost pops, leased reads"));
+    assert!(keyspace(&target, "create jobs --strong").contains("drops lost pops, leased reads"));
 }
 
 #[test]

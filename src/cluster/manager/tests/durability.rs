@@ -85,6 +85,7 @@ fn synced_by_the_finish(keeps_durability: bool) -> Vec<String> {
     bench.pass(1000);
     let table = bench.manager.table();
     assert_eq!(table.level, Level::NEWEST);
+    assert_eq!(table.dropping_pops().count(), 0);
     let synced = table.keyspaces.iter().filter(|(id, _)| table.has_become_synced(**id));
     synced.map(|(_, keyspace)| keyspace.name.clone()).collect()
 }

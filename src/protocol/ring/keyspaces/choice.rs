@@ -75,14 +75,15 @@ impl Keyspace {
 }
 
 impl Table {
-    /// The settings that a keyspace gets if it is created with this name. Every keyspace syncs its writes by default. A
-    /// Redis database is also kept together, and returns lost pops.
+    /// The settings that a keyspace gets if it is created with this name. Every keyspace syncs its writes by default,
+    /// and a strong one returns lost pops. A Redis database is also kept together.
     #[must_use]
     pub fn new_keyspace(&self, name: &str, choice: KeyspaceChoice) -> NewKeyspace {
         let is_database = choice.settings.strong && Keyspace::is_database_name(name);
         let placement = if is_database { Placement::Together } else { Placement::Spread };
+        let since = if is_database { Level::TWELVE } else { Level::THIRTEEN };
         let lost_pops =
-            if is_database && self.level >= Level::TWELVE { LostPops::Return } else { LostPops::Drop };
+            if choice.settings.strong && self.level >= since { LostPops::Return } else { LostPops::Drop };
         NewKeyspace {
             settings: choice.settings.over(KeyspaceSettings::majority(self.usual_n())),
             placement: choice.placement.unwrap_or(placement),
@@ -109,7 +110,7 @@ mod tests {
         let mut table = Table::new(ClusterId(1), 3, 4);
         let settings = KeyspaceSettings::strong(3, Durability::Sync);
         let database = NewKeyspace { settings, placement: Placement::Together, lost_pops: LostPops::Return };
-        let other = NewKeyspace { settings, placement: Placement::Spread, lost_pops: LostPops::Drop };
+        let other = NewKeyspace { placement: Placement::Spread, ..database };
         assert_eq!(table.new_keyspace("redis-7", KeyspaceChoice::database(None)), database);
         assert_eq!(table.new_keyspace("jobs", KeyspaceChoice::database(None)), other);
 

@@ -4,7 +4,7 @@
 //! keyspace through renames and flushes.
 
 use super::KeyspaceError;
-use crate::ring::{Level, Table};
+use crate::ring::{Keyspace, Level, Table};
 use crate::types::KeyspaceId;
 use std::fmt;
 
@@ -50,6 +50,18 @@ impl Table {
     #[must_use]
     pub fn lost_pops_of(&self, id: KeyspaceId) -> LostPops {
         if self.returns_pops(id) { LostPops::Return } else { LostPops::Drop }
+    }
+
+    /// The strong keyspaces that drop lost pops, with their names.
+    pub fn dropping_pops(&self) -> impl Iterator<Item = (KeyspaceId, &str)> {
+        let drops =
+            |id: KeyspaceId, it: &Keyspace| id.is_strong() && !it.is_draining() && !self.returns_pops(id);
+        self.keyspaces.iter().filter(move |(id, it)| drops(**id, it)).map(|(&id, it)| (id, it.name.as_str()))
+    }
+
+    /// Those that finishing the upgrade changes to `return`. Below level 13, `drop` may be only an earlier default.
+    pub fn dropping_pops_by_default(&self) -> impl Iterator<Item = (KeyspaceId, &str)> {
+        self.dropping_pops().filter(|_| self.level < Level::THIRTEEN)
     }
 
     /// Changes the setting of a keyspace. It is no revision, since the name keeps its meaning and requests
@@ -100,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_numbered_database_that_is_created_at_level_12_returns_lost_pops_by_default() {
+    fn a_new_database_returns_lost_pops_from_level_12_on_and_any_strong_keyspace_from_level_13_on() {
         let mut table = table_at(Level::ELEVEN);
         let old = create(&mut table, "redis-0");
         table.level = Level::TWELVE;
@@ -109,6 +121,11 @@ mod tests {
         let [first, last, ..] = ["redis-1", "redis-255", "redis-256", "redis-01", "redis-", "jobs"]
             .map(|name| create(&mut table, name));
         assert_eq!(table.returning, [first, last].into());
+        assert_eq!(table.dropping_pops_by_default().count(), 5);
+        table.level = Level::THIRTEEN;
+        let named = create(&mut table, "mail");
+        assert_eq!(table.returning, [first, last, named].into());
+        assert_eq!(table.dropping_pops_by_default().count(), 0);
     }
 
     #[test]

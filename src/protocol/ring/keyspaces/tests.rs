@@ -109,6 +109,7 @@ fn clients_get_the_released_format_without_what_is_deleted() {
     assert_eq!(decode_table(bytes.clone()).as_ref(), Ok(&draining));
     let mut plain = Table { epoch: draining.epoch, ..table.clone() };
     plain.keyspaces.remove(&strong);
+    plain.returning.remove(&strong);
     assert_eq!(client_table(&bytes), client_table(&encode_table(&plain)));
     assert_eq!(Ages::new(&table).following(&table, &draining).changes(&draining, 0, table.epoch), None);
     for at in 0..bytes.len() {

@@ -139,7 +139,8 @@ mod tests {
 
     #[test]
     fn a_client_of_an_earlier_release_gets_the_table_without_the_choice() {
-        let (plain, id) = together(3);
+        let (mut plain, id) = together(3);
+        plain.returning.clear();
         let mut table = plain.clone();
         table.edit_keyspace(id, &Edit::Lead(NodeId(2))).unwrap();
         assert_eq!(decode_table(encode_table(&table)).as_ref(), Ok(&table));

@@ -29,8 +29,8 @@ const BEYOND = {
   "evict-expiring": "keys with a TTL that were not used lately are deleted",
 };
 const LOST_POPS = { return: "return: may come twice", drop: "drop: may be lost" };
-/** The default for a new keyspace depends on its name, so the form leaves it to the server. */
-const NEW_LOST_POPS = { "": "return in redis-N, else drop", ...LOST_POPS };
+/** The default for a new keyspace depends on the cluster's level, so the form leaves it to the server. */
+const NEW_LOST_POPS = { "": "default: return", ...LOST_POPS };
 const READS = { confirmed: "confirmed: by a majority, each time", leased: "leased: faster, relies on clocks" };
 const NEW_READS = { "": READS.confirmed, leased: READS.leased };
 /** @type {Settings} */

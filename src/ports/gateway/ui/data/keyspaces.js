@@ -54,7 +54,7 @@ function load({ name }) {
 
 /** @param {Keyspace} keyspace */
 function kindOf({ strong, conflict, durability, lost_pops: lostPops, reads }) {
-  const pops = lostPops === "return" ? ", returns lost pops" : "";
+  const pops = lostPops === "drop" ? ", drops lost pops" : "";
   const leased = reads === "leased" ? ", leased reads" : "";
   return el("small", null, `${strong ? "strong" : `eventual, ${conflict}`}, durability ${durability}${pops}${leased}`);
 }
