@@ -244,26 +244,28 @@ pub(crate) const REDIS_OWN_MARKS_MAX: usize = 64;
 pub(crate) const REDIS_FETCHES_MAX: usize = 64;
 /// Most bytes of values that a command combines. Decoded, a collection may take twelve times its bytes.
 pub(crate) const REDIS_COMBINED_BYTES_MAX: usize = 2 * LARGE_VALUE_BYTES_HIGH;
-/// How long a loan is kept after its reply has reached the client's machine, in milliseconds, unless the client sends
-/// something new or closes. A worker may note its job over another connection first, which would fail with the node.
-/// It is longer than the silence by which the failure of another node is noticed.
-pub(crate) const LOAN_KEPT_MS: u64 = 1250;
+/// The most pops of one connection whose replies are not known to have arrived, and the same while memory is low.
+pub(crate) const LOANS_PER_CONNECTION_MAX: (usize, usize) = (1000, 16);
+/// How long the loan of a blocking command on several keys is held after its reply has arrived, in milliseconds. Celery
+/// and RQ note such a job in a later step, which would fail with the node. It is longer than the silence by which the
+/// failure of another node is noticed.
+pub(crate) const LOAN_HELD_MS: u64 = 1250;
 /// For how long after the failure of another node a worker may still use a connection to it, in milliseconds.
 pub(crate) const LOAN_EXPOSED_MS: u64 = 3000;
-/// How long a loan from that time is kept, in milliseconds. A worker's timeout on that connection ends sooner.
-pub(crate) const LOAN_EXPOSED_KEPT_MS: u64 = 10_000;
-/// How often a loan is renewed while its reply is on its way, in milliseconds.
-pub(crate) const LOAN_RENEWED_MS: u64 = 2000;
+/// How long a loan from that time is held, in milliseconds. A worker's timeout on that connection ends sooner.
+pub(crate) const LOAN_EXPOSED_HELD_MS: u64 = 10_000;
+/// How often a connection renews its loans, in milliseconds. It is longer than most loans are held, and so short that
+/// no owner begins to inspect them.
+pub(crate) const LOAN_RENEWED_MS: u64 = 1500;
 /// How long a client's kernel may delay an acknowledgement, in milliseconds. A reply that is unacknowledged for longer
-/// counts as undelivered if its connection is reset.
+/// counts as undelivered if its connection is reset. A killed connection waits this long.
 pub(crate) const LOAN_ACK_DELAY_MS: u64 = 250;
-/// The least and the most time between two questions to the kernel about a reply that is on its way, in milliseconds.
+/// The least and the most time before each question to the kernel about a reply that is on its way, in milliseconds.
 pub(crate) const LOAN_CHECK_MS: (u64, u64) = (1, 100);
 /// Bytes of replies for which a client's next request is proof enough that they have arrived. Beyond that the kernel is
 /// asked, because a client may write a whole pipeline before it reads.
 pub(crate) const LOAN_TRUSTED_BYTES: u64 = 16 << 10;
-/// How long a release waits for a pop whose batch it can share, and how long a failed settlement pauses, in
-/// milliseconds.
+/// How long a release waits if the client has given no sign, and how long a failed settlement pauses, in milliseconds.
 pub(crate) const LOAN_SETTLE_PAUSE_MS: u64 = 100;
 /// How long a settlement that fails is repeated, in milliseconds. After that the loan is left to its owners.
 pub(crate) const LOAN_SETTLE_MS: u64 = 30_000;
@@ -278,11 +280,8 @@ pub(crate) const LOAN_OVERDUE_INSPECTIONS: u32 = 6;
 /// The loans of a key that this many inspections have found unchanged are returned with one that is overdue. So the
 /// elements of a node that has failed go back together, in their order.
 pub(crate) const LOAN_ACCOMPANIES_INSPECTIONS: u32 = 4;
-// A renewal may take as long again before its loan can be returned.
-const _: () = assert!(
-    2 * LOAN_RENEWED_MS
-        <= (LOAN_UNCHANGED_LOOKS as u64 + LOAN_ACCOMPANIES_INSPECTIONS as u64 - 1) * LOAN_LOOK_MS
-);
+const _: () =
+    assert!(LOAN_HELD_MS < LOAN_RENEWED_MS && LOAN_RENEWED_MS < LOAN_UNCHANGED_LOOKS as u64 * LOAN_LOOK_MS);
 /// From this number of keys on, FLUSHDB replaces the keyspace with an empty one. Fewer keys are deleted one by one,
 /// which is faster than telling all nodes of a new cluster table.
 pub(crate) const REDIS_REPLACED_KEYS_MIN: u64 = 10_000;

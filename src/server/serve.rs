@@ -144,6 +144,11 @@ impl Server {
                 self.net.close(conn);
                 Unsent::default()
             }
+            ConnAction::Prompt => self.net.prompt_redis(conn, replies),
+            ConnAction::Reset => {
+                self.net.reset_redis(conn);
+                Unsent::default()
+            }
         });
     }
 

@@ -173,3 +173,8 @@ pub(crate) const ENTRIES_AT_ONCE: usize = 16_384;
 /// XREAD and XREADGROUP end their reply at the step's free memory divided by this number, if that is less than
 /// [`STREAM_READ_BYTES`]. One stored byte may be an empty word, which takes that much memory in a reply.
 pub(crate) const STREAM_READ_MEMORY_PART: usize = 48;
+/// The longest element that a push may give back as the token of a mutex, in bytes. Pushes of longer ones, such as most
+/// jobs, read no loans.
+pub(crate) const TOKEN_BYTES_MAX: usize = 64;
+/// The most loans that such a push reads. A mutex has one.
+pub(crate) const TOKEN_LOANS_MAX: usize = 8;

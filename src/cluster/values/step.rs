@@ -29,6 +29,8 @@ pub struct StepLimits {
     has_cheap_searches: bool,
     /// Whether strings may have pages of other sizes, for renewals and sketches, and receipts may refer to pages.
     has_fitted_pages: bool,
+    /// Whether all servers can read a loan whose token has been given back.
+    knows_tokens: bool,
     /// The most memory that the step takes, in bytes.
     memory_bytes: usize,
 }
@@ -41,14 +43,16 @@ impl StepLimits {
         has_paged_strings: true,
         has_cheap_searches: true,
         has_fitted_pages: true,
+        knows_tokens: true,
         memory_bytes: usize::MAX,
     };
 
     /// The limits of a short step in a cluster at this level. Older servers could not read a page of over 1 MiB.
     #[must_use]
     pub fn short(level: Level) -> Self {
-        let is_twelve = level >= Level::TWELVE;
-        let short = Self { has_cheap_searches: is_twelve, has_fitted_pages: is_twelve, ..Self::SHORT };
+        let (is_twelve, knows_tokens) = (level >= Level::TWELVE, level >= Level::THIRTEEN);
+        let short =
+            Self { has_cheap_searches: is_twelve, has_fitted_pages: is_twelve, knows_tokens, ..Self::SHORT };
         if level >= Level::ELEVEN {
             Self { page_bytes_max: LARGE_VALUE_BYTES_HIGH + BESIDE_VALUE_BYTES, ..short }
         } else {
@@ -130,6 +134,10 @@ impl StepLimits {
 
     pub(crate) fn has_fitted_pages(self) -> bool {
         self.has_fitted_pages
+    }
+
+    pub(crate) fn knows_tokens(self) -> bool {
+        self.knows_tokens
     }
 
     /// The most bytes of distinct pages that the step reads.

@@ -32,6 +32,12 @@ impl Conn {
         let event = RedisEvent::Accepted { peer: self.peer, local };
         self.stream.is_settled().then_some(NetEvent::Redis { conn, event })
     }
+
+    /// Queues the byte that [`Net::prompt_redis`] has kept back. Returns whether there was one.
+    fn queue_last_byte(&mut self) -> bool {
+        let Phase::Redis(redis) = &mut self.phase else { return false };
+        redis.last_byte.take().map(|byte| self.writer.u8(byte)).is_some()
+    }
 }
 
 impl Net {
@@ -56,6 +62,7 @@ impl Net {
         {
             found.stranger = found.stranger.take().map(|stranger| Stranger::new(stranger.quota));
         }
+        found.queue_last_byte();
         found.writer.append(replies);
         replies.clear();
         replies.release_above(self.room.kept_max);
@@ -73,11 +80,34 @@ impl Net {
         Unsent { bytes: queued, is_backed_up }
     }
 
+    /// Like [`send_redis`](Self::send_redis), but the last byte follows in a TCP segment of its own. Linux delays the
+    /// acknowledgement of one small segment by 40 ms, and acknowledges two as soon as they are read.
+    pub fn prompt_redis(&mut self, conn: ConnId, replies: &mut Writer) -> Unsent {
+        let bytes = std::mem::take(replies).into_bytes();
+        replies.raw(&bytes[..bytes.len().saturating_sub(1)]);
+        let unsent = self.send_redis(conn, replies, Flow::Reads);
+        if let Some(Conn { phase: Phase::Redis(redis), .. }) = lookup(&mut self.conns, conn) {
+            redis.last_byte = bytes.last().copied();
+        }
+        unsent
+    }
+
     /// Queues the last replies for a client that is not reading, and ends its connection. If the client does not catch
     /// up soon, the connection is closed with those replies unsent.
     pub fn dismiss_redis(&mut self, conn: ConnId, replies: &mut Writer) -> Unsent {
         self.dismissed.push_back((Instant::now() + REDIS_DISMISSED_FOR, conn));
         self.send_redis(conn, replies, Flow::Ends)
+    }
+
+    /// Resets a Redis client's connection, which drops the replies that its machine has not acknowledged.
+    pub fn reset_redis(&mut self, conn: ConnId) {
+        self.pending.retain(|event| event.conn() != Some(conn));
+        if let Some(gone) = self.remove(conn)
+            && let Err(error) =
+                socket2::SockRef::from(&gone.stream.socket).set_linger(Some(std::time::Duration::ZERO))
+        {
+            log::debug!("the connection with {} could not be reset: {error}", gone.peer);
+        }
     }
 
     /// What has become of the replies that were queued for a Redis client. With TLS the count of unacknowledged bytes
@@ -116,8 +146,15 @@ impl Net {
             let _ = socket.write(TOO_MANY);
             return self.warnings.warn_closed(peer, &"the limit of clients' connections is reached");
         }
-        let redis =
-            |local| Phase::Redis(Redis { local, flow: Flow::Reads, has_ended: false, is_backed_up: false });
+        let redis = |local| {
+            Phase::Redis(Redis {
+                local,
+                flow: Flow::Reads,
+                has_ended: false,
+                is_backed_up: false,
+                last_byte: None,
+            })
+        };
         match socket.local_addr().and_then(|local| self.add_accepted(socket, peer, redis(local))) {
             Ok(conn) => {
                 self.places.accepted += 1;
@@ -160,6 +197,9 @@ impl Net {
     /// Called after a write. Reports that a backlog has drained, or half-closes the socket after the last reply.
     pub(super) fn redis_written(&mut self, conn: ConnId) {
         let Some(found) = lookup(&mut self.conns, conn) else { return };
+        if found.queue_last_byte() {
+            return self.write(conn);
+        }
         let queued = found.queued();
         let Phase::Redis(redis) = &mut found.phase else { return };
         match redis.flow {

@@ -13,6 +13,8 @@ pub(super) struct Redis {
     pub(super) has_ended: bool,
     /// The caller awaits [`RedisEvent::Drained`](super::RedisEvent::Drained).
     pub(super) is_backed_up: bool,
+    /// The last byte of the queued replies, if it is to follow them in a TCP segment of its own.
+    pub(super) last_byte: Option<u8>,
 }
 
 impl Redis {

@@ -133,26 +133,6 @@ macro_rules! with_feature_bugs {
         CopyWithoutRoom,
         /// The later SETs of a pipeline are applied although it has stopped at a key that cannot be used.
         RunPastUnusableKey,
-        /// A pop leaves no loan, so its element is lost with the client's node.
-        PopWithoutLoan,
-        /// A loan is released although its reply has not reached the client.
-        ReleaseUndelivered,
-        /// A loan is released after a lapse of its node, in which its worker may have failed to note the job.
-        ReleaseAfterLapse,
-        /// A loan is released when its worker closes the connection, although another node has just failed.
-        ReleaseExposed,
-        /// A node does not renew the loan of a reply that is still on its way to the client.
-        LetLoanLapse,
-        /// A loan counts as overdue although it is renewed or replaced between the inspections.
-        ReturnLiveLoan,
-        /// Overdue loans are returned oldest first, which reverses their elements.
-        ReturnOldestFirst,
-        /// A flush leaves the database's loans, whose elements then come back.
-        FlushPastLoans,
-        /// A node stops without settling its loans.
-        StopWithLoans,
-        /// A node stops before its peers have heard its announcement of the stop.
-        StopUnheard,
         /// A pipelined MULTI joins the commands around it although its client watches keys, and so loses its guards.
         GatherWatchedMulti,
         /// A pipelined PUBLISH is sent before the commands ahead of it are answered.

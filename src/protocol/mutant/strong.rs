@@ -1,7 +1,7 @@
 //! The bugs that can be planted in strong keys, transactions, and the links and timeouts that they depend on.
 
 macro_rules! with_strong_bugs {
-    ($($earlier:tt)*) => { with_feature_bugs! {
+    ($($earlier:tt)*) => { with_loan_bugs! {
         $($earlier)*
         /// A replica promises one term to two candidates.
         PromiseTwice,

@@ -293,8 +293,10 @@ impl World {
                 self.sockets.reply(conn, reply, before - bytes.len());
             }
             match action {
-                ConnAction::Read | ConnAction::Wait => {}
-                ConnAction::End | ConnAction::Dismiss | ConnAction::Close => closed.push(conn),
+                ConnAction::Read | ConnAction::Prompt | ConnAction::Wait => {}
+                ConnAction::End | ConnAction::Dismiss | ConnAction::Close | ConnAction::Reset => {
+                    closed.push(conn);
+                }
             }
             Unsent { bytes: 0, is_backed_up: self.sockets.open_mut(conn).is_some_and(|it| it.is_backed_up) }
         });

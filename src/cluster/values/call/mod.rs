@@ -9,7 +9,7 @@ pub use unknown::why_left_out;
 
 use super::commands::{self, View, sort};
 use super::events::Before;
-use super::loans::{LoanId, SETTLE_WORD};
+use super::loans::{LoanId, SETTLE_WORD, TAKE_WORD};
 use super::pages::PageCache;
 use super::reply::Reply;
 use super::single_key::needs_room;
@@ -28,7 +28,7 @@ pub struct Call {
     pub spec: &'static Spec,
     /// All words of the command, beginning with its name.
     pub args: Vec<Bytes>,
-    /// For a pop: the id of the loan that keeps its elements until the client has them.
+    /// For a pop or a move: the id of the loan that keeps its elements until the client has them.
     pub loan: Option<LoanId>,
 }
 
@@ -72,16 +72,17 @@ impl Call {
 
     /// Reads a command that a node has sent. Unlike a client's, it may begin with the id of its loan, or settle one.
     pub(crate) fn decode(mut words: Vec<Bytes>) -> Option<Self> {
-        match words.first()? {
-            first if !first.starts_with(b"\0") => Self::parse(words).ok(),
-            first if first == SETTLE_WORD => {
-                (words.len() == 3).then_some(Self { spec: &table::SETTLE, args: words, loan: None })
-            }
-            _ => {
-                let loan = Some(LoanId::of_word(&words.remove(0))?);
-                Self::parse(words).ok().map(|call| Self { loan, ..call })
-            }
+        let loan = LoanId::of_word(words.first()?);
+        if loan.is_some() {
+            words.remove(0);
         }
+        let spec = match (&words.first()?[..], words.len()) {
+            (SETTLE_WORD, 3) => &table::SETTLE,
+            (SETTLE_WORD, 4) => &table::SETTLE_MOVE,
+            (TAKE_WORD, 4) => &table::TAKE,
+            _ => return Self::parse(words).ok().map(|call| Self { loan, ..call }),
+        };
+        Some(Self { spec, args: words, loan })
     }
 
     /// Checks that a cluster at this level may run the command.

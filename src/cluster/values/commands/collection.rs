@@ -423,6 +423,7 @@ impl<'a> View<'a> {
         if bytes > self.flat_bytes_max() && self.page_cache_for(key).is_some() {
             self.put_in_pages(key, kind, &added)?;
             self.expire(key, None);
+            crate::loans::cancel(self, key);
             return Ok(Reply::count(count));
         }
         self.check_flat(bytes)?;
@@ -434,6 +435,7 @@ impl<'a> View<'a> {
             }
         }
         self.put(key, Item::collection(kind, entries, None));
+        crate::loans::cancel(self, key);
         Ok(Reply::count(count))
     }
 

@@ -102,6 +102,7 @@ pub(crate) fn restore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
         build(view, key, kind, parts).inspect_err(|_| view.roll_back(key, before))?;
         view.expire(key, expiry_ms);
     }
+    crate::loans::cancel(view, key);
     Ok(Reply::OK)
 }
 

@@ -120,6 +120,9 @@ fn set(view: &mut View<'_>, args: &[Bytes], unit: Unit) -> Outcome {
     });
     if is_allowed {
         view.renew(&args[1], Some(end_ms));
+        if end_ms <= view.now_ms() {
+            crate::loans::cancel(view, &args[1]);
+        }
     }
     Ok(is_allowed.into())
 }

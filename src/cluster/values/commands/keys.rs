@@ -4,10 +4,12 @@ use super::numbers::integer;
 use super::view::View;
 use super::words::{NO_SUCH_KEY, Outcome, is};
 use crate::kind::Kind;
+use crate::loans::cancel;
 use crate::reply::Reply;
 use bytes::Bytes;
 
 pub(crate) fn del(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
+    args[1..].iter().for_each(|key| cancel(view, key));
     Ok(Reply::count(args[1..].iter().filter_map(|key| view.take(key)).count()))
 }
 
@@ -28,6 +30,7 @@ pub(crate) fn rename(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
         view.delete_pages(&args[1]);
         let item = copy.or(view.take(&args[1]));
         view.put(&args[2], item);
+        cancel(view, &args[2]);
     }
     Ok(Reply::OK)
 }
@@ -58,6 +61,7 @@ pub(crate) fn copy(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
     };
     view.work().charge(item.bytes());
     view.put(&args[2], Some(item));
+    cancel(view, &args[2]);
     Ok(true.into())
 }
 

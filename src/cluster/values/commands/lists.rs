@@ -6,7 +6,7 @@ use super::view::View;
 use super::words::{NO_SUCH_KEY, Outcome, Span, is, multi_pop, one_of, timeout_ms, wrong_arity};
 use crate::kind::Kind;
 use crate::limits::POPPED_PAGES_AHEAD;
-use crate::loans::{Origin, lend};
+use crate::loans::{Origin, give_back, lend, lend_moved};
 use crate::pages::Fault;
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -50,6 +50,9 @@ fn push(view: &mut View<'_>, key: &Bytes, end: End, elements: &[Bytes]) -> Outco
         _ => elements,
     };
     view.insert_in(key, paged.as_mut(), (end.gap(length), elements), None)?;
+    if let (0, [element]) = (length, elements) {
+        give_back(view, key, element);
+    }
     Ok(Reply::count(length + elements.len()))
 }
 
@@ -168,11 +171,13 @@ fn shift(view: &mut View<'_>, args: &[Bytes], from: End, to: End) -> Outcome {
         .inspect_err(|error| read_ahead(view, source, from, error))?;
     let elements = std::slice::from_ref(&element);
     if source != target {
+        let origin = from.origin(view, source);
         view.transfer(
             target,
             |view| push(view, target, to, elements).map(drop),
             |view| view.remove_in((source, Kind::List), paged.as_mut(), &[span]),
         )?;
+        lend_moved(view, source, origin, (target, to == End::Left), &element);
     } else {
         view.insert_in(source, paged.as_mut(), (to.gap(length), elements), Some(span.start))?;
     }

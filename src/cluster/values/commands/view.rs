@@ -545,7 +545,7 @@ impl<'a> View<'a> {
         self.slots[self.place(key)?].item.as_ref()
     }
 
-    pub(super) fn expiry_ms(&self, key: &[u8]) -> Option<u64> {
+    pub(crate) fn expiry_ms(&self, key: &[u8]) -> Option<u64> {
         self.item(key)?.expiry_ms
     }
 

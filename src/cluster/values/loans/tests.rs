@@ -28,6 +28,10 @@ impl Pages for Store {
         self.beside.get(key).cloned().map_or(Page::Missing, Page::Here)
     }
 
+    fn loan_slots(&self, owner: &[u8], count_max: usize) -> Vec<u64> {
+        self.loans().into_iter().filter(|it| it.0 == owner).map(|it| it.1).take(count_max).collect()
+    }
+
     fn new_id(&self) -> u64 {
         self.ids.replace(self.ids.get() + 1)
     }
@@ -144,6 +148,38 @@ fn a_late_verdict_leaves_a_later_loan_alone() {
 }
 
 #[test]
+fn a_lease_renews_a_loan_without_rewriting_it() {
+    let mut store = Store::default();
+    store.run("rpush q a", 0);
+    store.run("lpop q", 1);
+    let (before, seen) = (store.beside.clone(), Seen::of(&store.settle(Verdict::Inspect)).unwrap());
+    assert_eq!(store.call(&Verdict::RenewLease.call(KEY, lease_of(7))), Reply::OK);
+    assert!(before.iter().all(|(key, loan)| store.beside[key] == loan));
+    assert_eq!(store.settle(Verdict::Recall(seen)), Reply::Nil);
+
+    let seen = Seen::of(&store.settle(Verdict::Inspect)).unwrap();
+    assert_eq!(store.call(&Verdict::Return(0).call(KEY, lease_of(7))), Reply::Integer(0));
+    assert_eq!(store.settle(Verdict::Recall(seen)), Reply::Integer(1));
+    assert_eq!(store.loans(), []);
+}
+
+#[test]
+fn a_token_that_was_given_back_is_not_recalled_but_a_job_that_is_known_to_be_lost_returns() {
+    let long = "x".repeat(TOKEN_BYTES_MAX + 1);
+    for (popped, pushed, is_known, length) in
+        [("t", "t", false, 1), ("t", "t", true, 2), ("t", "u", false, 2), (&long, &long, false, 2)]
+    {
+        let mut store = Store::default();
+        for line in [&format!("rpush q {popped}"), "lpop q", &format!("lpush q {pushed}")] {
+            store.run(line, 1);
+        }
+        let seen = Seen::of(&store.settle(Verdict::Inspect)).unwrap();
+        store.settle(if is_known { Verdict::Return(1) } else { Verdict::Recall(seen) });
+        assert_eq!((store.run("llen q", 0), store.loans().len()), (Reply::Integer(length), 0));
+    }
+}
+
+#[test]
 fn a_member_that_was_added_again_keeps_its_newer_score() {
     let mut store = Store::default();
     for line in ["zadd q 1 a", "zpopmin q", "zadd q 9 a"] {
@@ -161,12 +197,15 @@ fn no_client_can_settle_a_loan_or_name_one() {
 
 proptest! {
     #[test]
-    fn a_forged_loan_or_order_causes_no_panic(origin in 0_u8..4, rest: Vec<u8>, order: Vec<u8>) {
+    fn a_forged_loan_or_order_causes_no_panic(origin in 0_u8..0x44, rest: Vec<u8>, order: Vec<u8>) {
         let mut store = Store::default();
         let loan = [&[0; 12][..], &[origin], &rest].concat();
         store.beside.insert(PageName::of_loans(&KEY).key(7), loan.into());
         store.call(&Call::decode(vec![Bytes::from_static(SETTLE_WORD), KEY, order.into()]).unwrap());
-        store.settle(Verdict::Return(0));
+        store.beside.retain(|key, _| parse_key(key).is_some_and(|it| it.1 == 7));
+        if let Some(target) = Verdict::target_in(&store.settle(Verdict::Return(0))) {
+            store.call(&Verdict::Return(0).call_with(KEY, 7, target.clone()));
+        }
         prop_assert_eq!(store.loans(), []);
     }
 }

@@ -49,6 +49,7 @@ use super::events::Journal;
 use super::mirror::Memory;
 use crate::footprint::Footprint;
 use crate::limits::{PAGES_READ_BYTES_MAX, PAGES_WRITTEN_BYTES_MAX};
+use crate::loans::{EVERY_SLOT, parse_key, suits};
 use crate::lookups::Lookups;
 use crate::step::StepLimits;
 use bytes::Bytes;
@@ -80,6 +81,11 @@ const ENTRY_BYTES: usize = 64;
 pub trait Pages {
     /// The page with this key.
     fn get(&self, key: &[u8]) -> Page;
+
+    /// The slots in which a client's key may have loans, up to this many.
+    fn loan_slots(&self, _owner: &[u8], _count_max: usize) -> Vec<u64> {
+        Vec::new()
+    }
 
     /// An id that no collection of this shard has had.
     fn new_id(&self) -> u64;
@@ -265,6 +271,10 @@ impl<'a> PageCache<'a> {
     /// Writes or deletes a page as another node has requested. Returns false if the page is too large, or exceeds the
     /// limit on written bytes.
     pub(super) fn replace(&self, key: Bytes, page: Option<Bytes>) -> bool {
+        if let Some((owner, EVERY_SLOT)) = parse_key(&key) {
+            self.cancel_loans(owner);
+            return true;
+        }
         self.set(key, page, false).is_ok()
     }
 
@@ -278,13 +288,24 @@ impl<'a> PageCache<'a> {
 
     /// Writes or deletes the loan in a slot. The change stays even if it exceeds the step's limit on written bytes,
     /// because it belongs to a change of the collection that has been made. Any one element fits a loan, also one
-    /// from before its keyspace's limit was lowered. A loan of several that are larger than any page is not written.
+    /// from before its keyspace's limit was lowered. A loan of several that are larger than any page leaves it empty.
     pub(super) fn put_loan(&self, owner: &[u8], slot: u64, loan: Option<Bytes>) {
         let of_largest =
             (self.effort.borrow().largest_bytes + BESIDE_VALUE_BYTES).min(LARGE_COMMAND_BYTES_MAX);
-        if loan.as_ref().is_none_or(|loan| loan.len() <= self.limits.page_bytes_max().max(of_largest)) {
-            let _ = self.write_any_size((PageName::of_loans(owner), slot), loan, false);
-        }
+        let loan = loan.filter(|loan| loan.len() <= self.limits.page_bytes_max().max(of_largest));
+        let _ = self.write_any_size((PageName::of_loans(owner), slot), loan, false);
+    }
+
+    /// The slots in which a client's key may have loans: up to `count_max` stored ones, and those of this step.
+    pub(super) fn loan_slots(&self, owner: &[u8], count_max: usize) -> Vec<u64> {
+        let mut slots = if suits(owner) { self.source.loan_slots(owner, count_max) } else { Vec::new() };
+        slots.extend(self.table.borrow().written(PageName::of_loans(owner)).take(count_max));
+        slots
+    }
+
+    /// Deletes all loans of a client's key.
+    pub(super) fn cancel_loans(&self, owner: &[u8]) {
+        self.loan_slots(owner, usize::MAX).into_iter().for_each(|slot| self.put_loan(owner, slot, None));
     }
 
     pub(crate) fn memory(&self) -> Option<&'a dyn Memory> {
@@ -323,7 +344,8 @@ impl<'a> PageCache<'a> {
     }
 
     fn get(&self, key: &[u8]) -> Result<Bytes, Fault> {
-        let (name, number) = PageName::of(key).zip(PageName::number_of(key)).ok_or(Fault::Damaged)?;
+        let (name, number) =
+            PageName::of_page_or_loan(key).zip(PageName::number_of(key)).ok_or(Fault::Damaged)?;
         self.read(name, number)
     }
 

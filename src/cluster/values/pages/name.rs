@@ -47,7 +47,8 @@ impl<'a> PageName<'a> {
     }
 
     /// The name that the loans of a client's key share. Their numbers are their slots.
-    pub(crate) fn of_loans(owner: &'a [u8]) -> Self {
+    #[must_use]
+    pub fn of_loans(owner: &'a [u8]) -> Self {
         Self { owner, id: LOANS }
     }
 
@@ -73,6 +74,14 @@ impl<'a> PageName<'a> {
         let mut key = self.first_key();
         renumber(&mut key, number);
         key.into()
+    }
+
+    /// What the keys of the collection's pages begin with. Those of all loans in one hash slot begin alike.
+    #[must_use]
+    pub fn prefix(self) -> Vec<u8> {
+        let mut key = self.first_key();
+        key.truncate(NUMBER_AT);
+        key
     }
 
     /// The key of the collection's page 0.

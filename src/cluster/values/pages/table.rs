@@ -108,6 +108,14 @@ impl Table {
         })
     }
 
+    /// The numbers of a collection's pages to which the step has given new bytes.
+    pub(super) fn written(&self, name: PageName<'_>) -> impl Iterator<Item = u64> {
+        let collection = (!self.indexes.is_empty()).then(|| self.indexes.get(&name.first_key())).flatten();
+        let slots =
+            collection.into_iter().flat_map(|&at| self.slots.iter().filter(move |it| it.collection == at));
+        slots.filter(|it| it.change.as_ref().is_some_and(|change| change.bytes() > 0)).map(|it| it.number)
+    }
+
     pub(super) fn key(&mut self, slot: SlotId) -> &[u8] {
         let Slot { collection, number, .. } = self.slots[slot.0];
         let key = &mut self.collections[collection].key;

@@ -334,6 +334,7 @@ impl<'a> State<'a> {
     }
 
     fn delete(&mut self, place: usize) -> bool {
+        self.page_cache.into_iter().for_each(|page_cache| page_cache.cancel_loans(self.key(place)));
         let exists = stored(&self.held[place]).is_some();
         if exists {
             self.note(place, |_| [Event::DEL]);

@@ -378,7 +378,7 @@ pub fn run(
 struct Ran {
     replies: Replies,
     change: Change,
-    /// A loan has been settled, which is a write even if the key's value is unchanged.
+    /// A loan may have been settled or cancelled, which is a write even if the key's value is unchanged.
     has_settled: bool,
 }
 
@@ -422,7 +422,8 @@ fn run_calls(
             return Err(Status::Unmet);
         }
         let reply = call.run(&mut view);
-        has_settled |= call.spec.flags.has(Flags::SETTLES) && !matches!(reply, Reply::Error(_));
+        has_settled |= (call.spec.flags.has(Flags::SETTLES) || call.spec.flags.has(Flags::DELETES))
+            && !matches!(reply, Reply::Error(_));
         if view.over_limit() == Some(&KEYSPACE_FULL) {
             return Err(Status::Full);
         }

@@ -200,7 +200,7 @@ impl Flags {
     pub const WAKES: Self = Self(1 << 20);
     /// The command takes elements from a list or a sorted set, and only its reply has them.
     pub const POPS: Self = Self(1 << 18);
-    /// The command settles a loan, and is the only one that changes a register beside a key that it leaves unchanged.
+    /// The command is one that nodes send for a loan. It may change that loan and leave the key unchanged.
     pub const SETTLES: Self = Self(1 << 19);
     /// The command runs a script, which may name no key.
     pub const SCRIPT: Self = Self(1 << 8);
@@ -372,6 +372,12 @@ const AFTER_SUBCOMMAND: Keys = range(2, 2, 1);
 /// The command by which nodes settle a [loan](crate::loans). It is in no group, so clients cannot name it.
 pub(crate) static SETTLE: Spec =
     write("settle", 3, ONE, crate::loans::settle).with(Flags::SHRINKS).with(Flags::SETTLES);
+/// The same command with the target of a move as its second key.
+pub(crate) static SETTLE_MOVE: Spec =
+    write("settle", 4, TWO, crate::loans::settle).with(Flags::SHRINKS).with(Flags::SETTLES);
+/// The command that [`taking`](crate::loans::taking) makes. Like a return, it runs another command.
+pub(crate) static TAKE: Spec =
+    write("take", 4, ONE, crate::loans::take).with(Flags::SHRINKS).with(Flags::SETTLES);
 
 const GROUPS: &[(&str, &[Spec])] = &[
     ("string", data::STRINGS),

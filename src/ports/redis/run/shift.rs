@@ -17,6 +17,7 @@ use bytes::Bytes;
 use gtstore_protocol::limits::REDIS_RETRY_MS;
 use gtstore_protocol::wire::client::Action;
 use gtstore_values::call::Call;
+use gtstore_values::loans::taking;
 use gtstore_values::reply::Reply;
 use gtstore_values::single_key::{Head, decode_replies};
 use gtstore_values::table::Flags;
@@ -97,7 +98,10 @@ impl Shift {
 
     fn commit(&mut self, element: Bytes, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let (source, target) = (&self.call.args[1], &self.call.args[2]);
-        let pop = Call::parse(vec![if self.pops_left() { "lpop" } else { "rpop" }.into(), source.clone()])?;
+        let pop = match self.call.loan {
+            Some(id) => taking(id, source.clone(), target.clone(), [self.pops_left(), self.pushes_left()]),
+            None => Call::parse(vec![if self.pops_left() { "lpop" } else { "rpop" }.into(), source.clone()])?,
+        };
         let push = Call::parse(vec![
             if self.pushes_left() { "lpush" } else { "rpush" }.into(),
             target.clone(),

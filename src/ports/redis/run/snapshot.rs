@@ -12,6 +12,7 @@ use gtstore_protocol::types::{Key, WallMs};
 use gtstore_protocol::wire::peer::Publication;
 use gtstore_values::commands::{Kind, Lack, Lister, Listings, Stored, Surroundings, View};
 use gtstore_values::events::{Event, Journal};
+use gtstore_values::loans::EVERY_SLOT;
 use gtstore_values::pages::{Page, PageCache, PageName, Pages, collection_id, owner_of, pages_below_head};
 use gtstore_values::scripts::Interpreter;
 use gtstore_values::single_key::{Change, FETCHED_PAGES_MAX, Fetched, Mark, PageCopy, Reprieve, Seen};
@@ -246,6 +247,10 @@ impl Pages for Trial<'_> {
             wanted.push(Bytes::copy_from_slice(key));
         }
         Page::Later
+    }
+
+    fn loan_slots(&self, _owner: &[u8], _count_max: usize) -> Vec<u64> {
+        vec![EVERY_SLOT]
     }
 
     fn new_id(&self) -> u64 {

@@ -151,17 +151,22 @@ fn land_commands(
         return park(cx, PendingJob { then: Then::Rest, ..pending }, commands, Some(interleaved));
     }
     timing::of_commands(cx, &commands, count, &spent);
-    let (mut refused, mut popped) = (Vec::new(), SmallVec::<Reply, 1>::new());
-    let named = replies.map_while(|reply| {
-        popped.extend(commands.first_has_loan().then(|| reply.clone()));
+    let (mut refused, mut popped) = (Vec::new(), SmallVec::<(usize, Reply), 1>::new());
+    let (has_pops, mut ends) = (cx.session.loans.undelivered() > 0, SmallVec::<usize, 1>::new());
+    let named = replies.enumerate().map_while(|(at, reply)| {
+        popped.extend(commands.first_has_loan().then(|| (at, reply.clone())));
         if let Some(refusal) = Refused::of("", &reply) {
             refused.extend(commands.first_call().map(|call| refusal.about(&call)));
         }
         Some((commands.pop()?, reply))
     });
-    answer_all(cx, spent.laps.is_empty().then_some(spent.each_ns), named);
-    popped.iter().for_each(|reply| loans::on_reply(cx, reply));
-    loans::note_written(cx);
+    answer_each(cx, spent.laps.is_empty().then_some(spent.each_ns), named, |end| {
+        ends.extend(has_pops.then_some(end))
+    });
+    for (at, reply) in &popped {
+        loans::on_reply(cx, reply);
+        loans::note_written_until(cx, ends.get(*at).copied().unwrap_or(cx.session.out.len()));
+    }
     refused.into_iter().for_each(|refused| refused.count(cx));
     park(cx, pending, commands, None);
 }
@@ -228,6 +233,16 @@ pub(super) fn answer_all(
     each_ns: Option<u64>,
     replies: impl Iterator<Item = (&'static str, Reply)>,
 ) {
+    answer_each(cx, each_ns, replies, |_| ());
+}
+
+/// Like [`answer_all`], and tells where each reply ends in the session's output.
+fn answer_each(
+    cx: &mut Context<'_>,
+    each_ns: Option<u64>,
+    replies: impl Iterator<Item = (&'static str, Reply)>,
+    mut on_end: impl FnMut(usize),
+) {
     let (start, mut count, mut bytes_max) = (cx.session.out.len(), 0, 0);
     // Consecutive commands with one name are counted together.
     let (mut last, mut calls, mut failed) = ("", 0, 0);
@@ -243,6 +258,7 @@ pub(super) fn answer_all(
         }
         let before = cx.session.out.len();
         answer(cx, &reply);
+        on_end(cx.session.out.len());
         (count, bytes_max) = (count + 1, bytes_max.max(cx.session.out.len() - before));
     }
     cx.shared.activity.count_many(last, each_ns, (calls, failed));

@@ -147,6 +147,7 @@ impl Interleaved {
             };
             let Some(name) = commands.pop() else { break };
             put(cx, name, reply);
+            loans::note_written(cx);
             self.answered += 1;
             self.run_due(cx);
         }

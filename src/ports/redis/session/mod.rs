@@ -76,8 +76,9 @@ use crate::limits::{REDIS_GROWTH_BYTES, REDIS_HELD_BYTES_MAX, REDIS_SPARED_BYTES
 use bytes::BytesMut;
 use core::net::SocketAddr;
 use gtstore_access::{Caller, Refusal};
+use gtstore_protocol::limits::REQUESTS_PER_CONNECTION_PER_TURN;
 use gtstore_protocol::memory::Budget;
-use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::transport::{Delivery, Unsent};
 use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::codec::Writer;
@@ -85,6 +86,7 @@ use gtstore_protocol::wire::hello::Login;
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, LocalRequest};
 use gtstore_protocol::wire::peer::{Names, Publication, WaitNote};
 use gtstore_values::reply::Reply;
+use loans::Lender;
 use pubsub::Readers;
 use state::{Context, LoginState, Session, Shared, Stage};
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,6 +102,8 @@ const UNREAD: Reply = Reply::fixed_error(
 pub enum ConnAction {
     /// Read more bytes.
     Read,
+    /// Read more bytes, and have the client's kernel acknowledge the replies without a delay.
+    Prompt,
     /// Read no bytes for now.
     Wait,
     /// Close the connection after the replies.
@@ -108,6 +112,8 @@ pub enum ConnAction {
     Dismiss,
     /// Close the connection at once.
     Close,
+    /// Reset the connection, so that the replies that are on their way never arrive.
+    Reset,
 }
 
 /// All sessions of a node.
@@ -228,9 +234,13 @@ impl Sessions {
     /// Takes bytes that have arrived on a connection.
     pub fn receive(&mut self, conn: ConnId, bytes: BytesMut) {
         self.shared.figures.traffic.bytes[0] += bytes.len() as u64;
+        let planted = self.shared.lender.planted;
         self.update(conn, |session| {
             session.decoder.extend(bytes);
-            session.loans.on_input(!session.pipeline.is_empty() || session.blocked.is_some());
+            if session.loans.on_input(!session.pipeline.is_empty() || session.blocked.is_some(), planted) {
+                // The kernel is asked at the end of this turn. The new commands then share a batch with the releases.
+                session.turn_requests = REQUESTS_PER_CONNECTION_PER_TURN;
+            }
         });
     }
 
@@ -250,7 +260,7 @@ impl Sessions {
 
     /// Whether a connection has ended, at least in the direction from its client.
     pub(super) fn has_left(&self, conn: ConnId) -> bool {
-        self.sessions.get(&conn).is_none_or(|session| session.has_hung_up)
+        conn != Lender::CONN && self.sessions.get(&conn).is_none_or(|session| session.has_hung_up)
     }
 
     /// A client sends no more. The requests that have arrived are still served.
@@ -277,6 +287,12 @@ impl Sessions {
     pub fn finish(&mut self, done: Done) {
         if done.job_id.conn == Tracker::CONN {
             return self.shared.tracker.on_expiry(done.job_id.number, done.outcome);
+        }
+        if done.job_id.conn == Lender::CONN {
+            let conn = self.shared.lender.on_released(done.job_id.number, done.outcome);
+            return conn
+                .into_iter()
+                .for_each(|conn| self.update(conn, |session| session.loans.releasing -= 1));
         }
         self.update(done.job_id.conn, |session| {
             if let Some(timed) = session.pipeline.timed(done.job_id.number) {
@@ -319,8 +335,9 @@ impl Sessions {
     /// A connection has closed. As in Redis, the requests that have arrived still run, unless the client had stopped
     /// reading.
     pub fn close(&mut self, conn: ConnId) {
+        let is_memory_low = self.shared.is_memory_low;
         self.update(conn, |session| {
-            if std::mem::take(&mut session.is_backed_up) {
+            if std::mem::take(&mut session.is_backed_up) || session.loans.are_stuck(is_memory_low) {
                 session.drop_requests();
                 if session.parked.is_some() {
                     session.stage = Stage::Killed;
@@ -386,7 +403,7 @@ impl Sessions {
 
     /// Whether a session has a loan on which it has not reached a verdict.
     pub(super) fn has_loans(&self) -> bool {
-        self.shared.lender.borrowers > 0
+        self.shared.lender.has_loans()
     }
 
     /// Holds pops back while the node winds down, so that no new loans arise.
@@ -412,19 +429,28 @@ impl Sessions {
         for conn in touched.drain(..) {
             let Some(session) = self.sessions.get_mut(&conn) else { continue };
             let action = match session.stage {
-                Stage::Open if session.wants_bytes(self.shared.window_bytes()) => ConnAction::Read,
+                Stage::Open if session.wants_bytes(&self.shared) => ConnAction::Read,
                 Stage::Open => ConnAction::Wait,
-                Stage::Ended if session.loans.await_delivery() => ConnAction::Wait,
+                Stage::Ended if session.loans.undelivered() > 0 => ConnAction::Wait,
                 Stage::Ended => ConnAction::End,
                 Stage::Dismissed => ConnAction::Dismiss,
+                Stage::Killed if session.loans.needs_reset => ConnAction::Reset,
+                Stage::Killed if session.loans.are_on_their_way() => ConnAction::Wait,
                 Stage::Killed => ConnAction::Close,
             };
-            let is_held = session.subscriber.end_turn() && session.stage == Stage::Open;
+            let awaits_release =
+                session.loans.releasing > 0 && !self.shared.lender.planted.is(Mutant::AnswerBeforeRelease);
+            let is_held = ((session.subscriber.end_turn() || awaits_release) && session.stage == Stage::Open)
+                || (session.stage == Stage::Killed && action != ConnAction::Close);
             let mut has_more = (session.has_used_turn() && !is_held)
                 || (session.stage.drops_requests() && session.parked.is_some());
             (session.is_touched, session.turn_requests) = (false, 0);
             let is_kept = is_held || (session.corked_until.is_some() && session.stage == Stage::Open);
             let replies = if is_kept { &mut Writer::default() } else { &mut session.out };
+            let is_prompt = action == ConnAction::Read
+                && !session.is_visit
+                && session.loans.need_prompt_ack(replies.len());
+            let action = if is_prompt { ConnAction::Prompt } else { action };
             let (added, Unsent { bytes, is_backed_up }) = (replies.len(), send(conn, replies, action));
             session.unsent_bytes = bytes;
             self.shared.figures.traffic.bytes[1] += added as u64;

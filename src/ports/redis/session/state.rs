@@ -442,12 +442,12 @@ impl Session {
     }
 
     /// Whether more bytes should be read from the connection.
-    pub(super) fn wants_bytes(&self, window_bytes: usize) -> bool {
+    pub(super) fn wants_bytes(&self, shared: &Shared) -> bool {
         // A session that is backed up or blocked reads far ahead. Its client may write everything before it reads, and
         // the end of its input must be seen.
-        match self.is_backed_up || self.blocked.is_some() {
+        match self.is_backed_up || self.blocked.is_some() || self.loans.are_stuck(shared.is_memory_low) {
             true => self.decoder.held() <= REDIS_READ_AHEAD_BYTES_MAX,
-            false => self.next.is_none() || self.decoder.held() <= window_bytes,
+            false => self.next.is_none() || self.decoder.held() <= shared.window_bytes(),
         }
     }
 
@@ -480,6 +480,7 @@ impl Session {
             + queued
             + self.watched_bytes
             + self.subscriber.bytes()
+            + self.loans.bytes()
     }
 }
 

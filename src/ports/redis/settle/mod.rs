@@ -1,8 +1,8 @@
 //! Sends the verdicts on loans to their keys' leaders (`docs/design/loans.md`).
 //!
 //! ```text
-//! sessions --release, renew, return--> waiting --with a pop, or soon--> a job for each key --> the runner
-//! overdue  --inspect, recall---------->   ^--------------- a release or a return that has failed --'
+//! sessions --release, renew, return--> waiting --at once--> a job for each key --> the runner
+//! overdue  --inspect, recall---------->   ^--- one that has failed, or needs the target of its move --'
 //! ```
 //! A verdict that is never delivered costs a repeated element or some seconds, and loses nothing.
 
@@ -15,6 +15,7 @@ use gtstore_node::Node;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ConnId, Instant, KeyspaceId};
 use gtstore_protocol::wire::local;
+use gtstore_values::call::Call;
 use gtstore_values::loans::{Seen, Verdict};
 use gtstore_values::reply::Reply;
 use gtstore_values::runs::Commands;
@@ -37,6 +38,20 @@ pub(super) struct Settlement {
     pub(super) verdict: Verdict,
     /// When the verdict was reached.
     pub(super) since: Instant,
+    pub(super) basis: Basis,
+    /// The list to which the element was moved, once the leader has named it.
+    target: Option<Bytes>,
+}
+
+/// What a verdict rests on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Basis {
+    /// The client has given no sign that it has dealt with the reply. A lapse turns such a release into a return.
+    Silence,
+    /// Any other verdict of this node's sessions.
+    Session,
+    /// An owner's suspicion.
+    Owner,
 }
 
 /// Elements that have gone back to their key.
@@ -62,16 +77,28 @@ pub(super) struct Settler {
 }
 
 impl Settlement {
+    pub(super) fn new(place: Place, verdict: Verdict, basis: Basis, since: Instant) -> Self {
+        Self { place, verdict, since, basis, target: None }
+    }
+
     /// Whether the verdict is that of the client's node, and not of an owner.
     fn is_own(&self) -> bool {
-        matches!(self.verdict, Verdict::Release(_) | Verdict::Renew(_) | Verdict::Return(_))
+        self.basis != Basis::Owner
+    }
+
+    pub(super) fn call(&self) -> Call {
+        let Place { key, slot, .. } = &self.place;
+        match &self.target {
+            Some(target) => self.verdict.call_with(key.clone(), *slot, target.clone()),
+            None => self.verdict.call(key.clone(), *slot),
+        }
     }
 
     /// The serial of the loan, if its elements are to go back.
     fn returned_serial(&self) -> Option<u64> {
         match self.verdict {
             Verdict::Return(serial) | Verdict::Recall(Seen { serial, .. }) => Some(serial),
-            Verdict::Release(_) | Verdict::Renew(_) | Verdict::Inspect => None,
+            Verdict::Release(_) | Verdict::Renew(_) | Verdict::RenewLease | Verdict::Inspect => None,
         }
     }
 }
@@ -80,19 +107,19 @@ impl Settler {
     /// The connection in the ids of the settler's jobs. No session has it.
     pub(super) const CONN: ConnId = ConnId(local::CONN.0 - 1);
 
-    /// Queues a settlement. Only a release can wait.
+    /// Queues a settlement. One that rests on silence waits a moment, in which a lapse may show.
     pub(super) fn push(&mut self, settlement: Settlement) {
-        let may_wait = matches!(settlement.verdict, Verdict::Release(_));
+        let may_wait = settlement.basis == Basis::Silence;
         let due = settlement.since.after_ms(if may_wait { LOAN_SETTLE_PAUSE_MS } else { 0 });
         self.own += usize::from(settlement.is_own());
         self.queue(settlement, due);
     }
 
-    /// Turns the releases that have not reached their leaders into returns, after a lapse of the node. A worker that
-    /// has got its element just before the lapse may have failed to note it over another connection.
+    /// Turns the releases that rest on silence, and have not reached their leaders, into returns after a lapse of the
+    /// node. A worker that has got its job just before the lapse may have failed to note it.
     pub(super) fn doubt_releases(&mut self) {
         for settlement in self.waiting.iter_mut().chain(self.jobs.iter_mut().flat_map(|(_, job)| job)) {
-            if let Verdict::Release(serial) = settlement.verdict {
+            if let (Verdict::Release(serial), Basis::Silence) = (settlement.verdict, settlement.basis) {
                 settlement.verdict = Verdict::Return(serial);
             }
         }
@@ -158,9 +185,7 @@ impl Settler {
                 continue;
             };
             let mut commands = Box::<Commands>::default();
-            for Settlement { place, verdict, .. } in &of_key {
-                commands.push(&verdict.call(place.key.clone(), place.slot));
-            }
+            of_key.iter().for_each(|settlement| commands.push(&settlement.call()));
             let job_id = JobId { conn: Self::CONN, number: self.jobs.insert(of_key) as u64 };
             submit(job_id, Job::Commands(Database::named(&keyspace.name), commands));
         }
@@ -181,7 +206,19 @@ impl Settler {
                         continue;
                     }
                 }
-                self.end(&settlement, &reply);
+                match (Verdict::target_in(&reply), settlement.returned_serial()) {
+                    (Some(target), _) if settlement.target.is_none() => {
+                        self.queue(Settlement { target: Some(target.clone()), ..settlement }, now);
+                    }
+                    // If the lists have different leaders, a return that has changed neither has left its loan.
+                    (_, Some(serial)) if settlement.target.is_some() && reply == Reply::Integer(0) => {
+                        self.queue(
+                            Settlement { verdict: Verdict::Release(serial), target: None, ..settlement },
+                            now,
+                        );
+                    }
+                    _ => self.end(&settlement, &reply),
+                }
             }
         }
         // The leader has had no room for these in its batch.

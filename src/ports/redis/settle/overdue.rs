@@ -6,7 +6,7 @@
 //! Every owner does this. Its copy may be stale, so that only raises a suspicion, and the leader's answers decide. Time
 //! is counted in those answers: while the leader does not answer, the client's node cannot settle its loans either.
 
-use super::{Place, Settlement};
+use super::{Basis, Place, Settlement};
 use crate::limits::{
     LOAN_ACCOMPANIES_INSPECTIONS, LOAN_LOOK_MS, LOAN_OVERDUE_INSPECTIONS, LOAN_UNCHANGED_LOOKS,
     LOANS_LOOKED_MAX,
@@ -15,7 +15,8 @@ use bytes::Bytes;
 use gtstore_node::{LoanName, Node};
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Ballot, Instant};
-use gtstore_values::loans::{Seen, Verdict, parse_key};
+use gtstore_values::loans::{Seen, Verdict, lease_of, parse_key};
+use gtstore_values::pages::PageName;
 use gtstore_values::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -66,7 +67,7 @@ impl Overdue {
                 && keys.contains(&(place.keyspace, place.key.clone()));
             suspect.is_asked = true;
             let verdict = suspect.seen.filter(|_| is_due).map_or(Verdict::Inspect, Verdict::Recall);
-            Settlement { place: place.clone(), verdict, since: now }
+            Settlement::new(place.clone(), verdict, Basis::Owner, now)
         };
         unasked.map(ask).collect()
     }
@@ -77,7 +78,7 @@ impl Overdue {
         suspect.is_asked = false;
         match (verdict, Seen::of(reply)) {
             (Verdict::Inspect, Some(seen))
-                if suspect.seen.is_none_or(|it| it == seen) || self.ignores_changes =>
+                if suspect.seen.is_none_or(|it| seen.is_unchanged_since(it)) || self.ignores_changes =>
             {
                 (suspect.seen, suspect.inspections) = (Some(seen), suspect.inspections + 1);
             }
@@ -95,7 +96,7 @@ impl Overdue {
         let is_full = self.watched.len() >= LOAN_UNCHANGED_LOOKS;
         for (name, ballot) in self.watched.pop_front_if(|_| is_full).into_iter().flatten() {
             if self.suspects.len() < LOANS_LOOKED_MAX
-                && (node.loan_ballot(&name) == Some(ballot) || self.ignores_changes)
+                && (last_change(&name, node).is_some_and(|it| it <= ballot) || self.ignores_changes)
                 && let Some((key, slot)) = parse_key(&name.1)
             {
                 self.suspects
@@ -108,7 +109,14 @@ impl Overdue {
     fn watch_next(&mut self, node: &Node) {
         let names: Vec<&LoanName> = node.loans(self.cursor.as_ref()).take(LOANS_LOOKED_MAX).collect();
         self.cursor = names.get(LOANS_LOOKED_MAX - 1).map(|&name| name.clone());
-        let stored = names.into_iter().filter_map(|name| Some((name.clone(), node.loan_ballot(name)?)));
+        let stored = names.into_iter().filter_map(|name| Some((name.clone(), last_change(name, node)?)));
         self.watched.push_back(stored.collect());
     }
+}
+
+/// The ballot of the last change of a loan or of its lease, in this node's copy.
+fn last_change(name: &LoanName, node: &Node) -> Option<Ballot> {
+    let ((key, slot), own) = (parse_key(&name.1)?, node.loan_ballot(name)?);
+    let lease = (name.0, PageName::of_loans(key).key(lease_of(slot))[..].into());
+    node.loan_ballot(&lease).max(Some(own))
 }

@@ -17,6 +17,7 @@ use gtstore_protocol::types::{Instant, Key, KeyspaceId, SectorId, Shard, WallMs}
 use gtstore_protocol::wire::peer::FrameId;
 use gtstore_values::events::Event;
 use slab::Slab;
+use std::collections::BTreeSet;
 use std::ops::{Index, IndexMut};
 
 #[derive(Debug, Default)]
@@ -46,6 +47,8 @@ pub struct Flight {
     /// For an atomic multi-key proposal: the values that may have waste. They join their shards' agendas at its end,
     /// because the engine lacks them until then.
     pub waste: Vec<(SectorId, Noted)>,
+    /// For an atomic multi-key proposal: the keys of the loans that it writes, which the engine lacks until its end.
+    pub loans: BTreeSet<Key>,
     pub bytes: usize,
     pub is_traced: bool,
     pub frame: FrameId,
@@ -89,6 +92,7 @@ impl Flights {
                 events: Vec::new(),
                 dues: Vec::new(),
                 waste: Vec::new(),
+                loans: BTreeSet::new(),
                 bytes: 0,
                 is_traced: false,
                 frame: FrameId::default(),

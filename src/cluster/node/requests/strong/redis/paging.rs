@@ -13,15 +13,18 @@ use crate::requests::strong::jobs::latest::{Miss, Reader, Reads};
 use crate::requests::strong::jobs::leader::Leader;
 use bytes::Bytes;
 use gtstore_engine::HashedKey;
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, KeyspaceId, Shard, Term};
 use gtstore_protocol::wire::peer::Address;
 use gtstore_values::events::{Event, Journal};
+use gtstore_values::loans::parse_key;
 use gtstore_values::mirror::Memory;
-use gtstore_values::pages::{Page, PageCache, Pages};
+use gtstore_values::pages::{Page, PageCache, PageName, Pages};
 use gtstore_values::register::{Register, Rules};
 use gtstore_values::runs::KeyAccess;
 use gtstore_values::step::StepLimits;
 use std::cell::RefCell;
+use std::ops::Bound::{Excluded, Unbounded};
 use twox_hash::XxHash3_64;
 
 /// The pages that a job has changed. None of them is in another proposal.
@@ -171,6 +174,8 @@ impl Leader {
             if !key.starts_with(Address::LOAN_PREFIX) {
                 self.leads.of(shard, env).dead.orphans.note_page();
                 self.journal.note(shard, &key, env.now());
+            } else if page.is_some() {
+                self.flights[flight].loans.insert(key.clone());
             }
             let cell = self.cells.of(HashedKey::new(shard, &key), &key);
             self.open(cell, flight, Register::page(page, rules), true);
@@ -250,6 +255,30 @@ impl Pages for SharedSource<'_> {
                 Page::Later
             }
         }
+    }
+
+    fn loan_slots(&self, owner: &[u8], count_max: usize) -> Vec<u64> {
+        let Source { leader, env, keyspace, .. } = &*self.0.borrow();
+        let engine = &env.replica.engine;
+        let flights =
+            || leader.flights.iter().filter(|(_, it)| it.keyspace == *keyspace && !it.loans.is_empty());
+        // Only a deletion asks for all loans.
+        let bug = if count_max == usize::MAX { Mutant::DeletePastLoans } else { Mutant::DoubleToken };
+        if (engine.loans(None).next().is_none() && flights().next().is_none()) || env.is_planted(bug) {
+            return Vec::new();
+        }
+        let first = (*keyspace, PageName::of_loans(owner).prefix().into_boxed_slice());
+        let prefix = &first.1[..];
+        let stored =
+            engine.loans(Some(&first)).take_while(|it| it.0 == *keyspace && it.1.starts_with(prefix));
+        let proposed = flights().flat_map(|(_, flight)| {
+            flight
+                .loans
+                .range::<[u8], _>((Excluded(prefix), Unbounded))
+                .take_while(|key| key.starts_with(prefix))
+        });
+        let keys = proposed.map(|key| &key[..]).chain(stored.map(|name| &name.1[..]));
+        keys.filter_map(parse_key).filter(|it| it.0 == owner).map(|it| it.1).take(count_max).collect()
     }
 
     fn new_id(&self) -> u64 {
