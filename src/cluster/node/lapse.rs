@@ -53,11 +53,13 @@ pub(super) struct Silences {
 #[derive(Debug)]
 struct Doubt {
     since: Instant,
+    /// When the wait for the last peers ends, once most are heard.
     until: Instant,
     /// The peers that have answered nothing that was asked since then. A reply to an earlier request proves nothing.
     awaited: Vec<NodeId>,
-    /// Whether this node was stalled, so that its peers' silence may be its own.
-    is_stall: bool,
+    /// When the node has a lapse if most peers are still silent. After a stall their silence may be its own, and they
+    /// may have closed its links, so they get time for new ones.
+    lapses_at: Instant,
 }
 
 impl Node {
@@ -114,6 +116,7 @@ impl Node {
                 self.env.fence_absent(absence);
             } else if absence.life == self.env.replica.identity.incarnation
                 && self.env.peers.absences.note(absence, false)
+                && (absence.is_bypassed || !self.has_run_long_command())
             {
                 teller = Some(absence.by);
             }
@@ -125,11 +128,19 @@ impl Node {
         }
     }
 
+    /// Whether a Redis command has just held this node up. Its machine then went on, and has all its clients' bytes.
+    fn has_run_long_command(&self) -> bool {
+        self.long_command().is_some_and(|it| {
+            let us = it.longest.us;
+            us > STALL_MS * 1000 && self.env.now() < it.turn.after_us(us).after_ms(LAPSE_MS)
+        })
+    }
+
     /// Declares a peer absent that was found to be down, unless it is rather this node that is away.
     pub(super) fn miss_if_down(&mut self, peer: NodeId) {
         let is_down = self.env.peers.health(peer) == Health::Down && !self.silences.is_outnumbered;
         if is_down && !self.env.is_planted(Mutant::KeepDownPeer) {
-            self.env.miss(peer, LAPSE_MS);
+            self.env.miss(peer, LAPSE_MS, false);
         }
     }
 
@@ -167,8 +178,9 @@ impl Node {
         }
         let round_trip_ms = awaited.iter().map(|&peer| peers.round_trip_ms(peer)).max().unwrap_or(0);
         let is_stall = peers.schedule.overdue_us(now) > Some(STALL_MS * 1000);
-        self.silences.doubt =
-            Some(Doubt { since: now, until: now.after_ms(PROBE_MS + round_trip_ms), awaited, is_stall });
+        let until = now.after_ms(PROBE_MS + round_trip_ms);
+        let lapses_at = if is_stall { until.after_ms(LAPSE_MS) } else { now };
+        self.silences.doubt = Some(Doubt { since: now, until, awaited, lapses_at });
         self.silences.lapses.doubts += 1;
         if !self.env.is_planted(Mutant::RunAfterLapse) {
             self.requests.stop_writes_of_http();
@@ -178,8 +190,7 @@ impl Node {
     /// Ends the doubt, if it is time. That is decided at the end of a turn, when the waiting replies have been read.
     pub(super) fn settle_doubt(&mut self) {
         let (now, is_outnumbered) = (self.env.now(), self.silences.is_outnumbered);
-        let is_over =
-            |it: &mut Doubt| it.awaited.is_empty() || it.until <= now || is_outnumbered && !it.is_stall;
+        let is_over = |it: &mut Doubt| it.awaited.is_empty() || it.end(is_outnumbered) <= now;
         if self.silences.doubt.take_if(is_over).is_some() && is_outnumbered {
             self.lapse_by_own_clock();
         }
@@ -203,10 +214,19 @@ impl Node {
     }
 }
 
+impl Doubt {
+    fn end(&self, is_outnumbered: bool) -> Instant {
+        if is_outnumbered { self.lapses_at } else { self.until }
+    }
+}
+
 impl Silences {
     /// When the node must next be woken.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.review_at.into_iter().chain(self.doubt.as_ref().map(|doubt| doubt.until)).min()
+        self.review_at
+            .into_iter()
+            .chain(self.doubt.as_ref().map(|doubt| doubt.end(self.is_outnumbered)))
+            .min()
     }
 
     #[inline]

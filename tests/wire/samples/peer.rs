@@ -374,8 +374,13 @@ pub(super) fn replies() -> Vec<(&'static str, PeerReply)> {
     ]
 }
 
-const ABSENCE: Absence =
-    Absence { node: NodeId(3), life: Incarnation(85), by: NodeId(260), at: Instant(90_000) };
+const ABSENCE: Absence = Absence {
+    node: NodeId(3),
+    life: Incarnation(85),
+    by: NodeId(260),
+    at: Instant(90_000),
+    is_bypassed: true,
+};
 
 fn forward(request: DataRequest, relays: bool) -> PeerRequest {
     PeerRequest::Forward {

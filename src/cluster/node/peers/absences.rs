@@ -70,7 +70,7 @@ impl Env {
     /// silence. A leader that gives way by itself says so in its heartbeat, and then no longer counts as the leader.
     pub fn miss_replaced_leader(&mut self, shard: Shard) {
         if let Some(leader) = self.leader_of(shard).filter(|_| !self.is_planted(Mutant::KeepReplacedLeader)) {
-            self.miss(leader, UNRESPONSIVE_MS);
+            self.miss(leader, UNRESPONSIVE_MS, true);
         }
     }
 
@@ -81,19 +81,24 @@ impl Env {
         for at in 0..self.peers.absences.silent.len() {
             let peer = self.peers.absences.silent[at];
             if self.peers.health(peer) != Health::Up && !self.is_planted(Mutant::KeepBypassedPeer) {
-                self.miss(peer, LAPSE_MS);
+                self.miss(peer, LAPSE_MS, true);
             }
         }
     }
 
     /// Declares a peer absent if it has sent neither a reply nor a request for `ms`, and no long step explains that.
-    pub fn miss(&mut self, node: NodeId, ms: u64) {
+    pub fn miss(&mut self, node: NodeId, ms: u64, is_bypassed: bool) {
         let (now, peers) = (self.now(), &self.peers);
         let Some(life) = peers.life_of(node) else { return };
         let is_quiet = peers.silent_ms(node, now).is_some_and(|silent_ms| u64::from(silent_ms) >= ms)
             && peers.callers.called_at(node).after_ms(ms) <= now
             && !peers.is_busy(node, now);
-        let is_known = || peers.absences.open().any(|it| (it.node, it.life) == (node, life));
+        let is_known = || {
+            peers
+                .absences
+                .open()
+                .any(|it| (it.node, it.life) == (node, life) && it.is_bypassed >= is_bypassed)
+        };
         if !is_quiet
             || now < peers.absences.doubts_until
             || self.base.view.level() < Level::THIRTEEN
@@ -101,7 +106,7 @@ impl Env {
         {
             return;
         }
-        let absence = Absence { node, life, by: self.me(), at: now };
+        let absence = Absence { node, life, by: self.me(), at: now, is_bypassed };
         self.fence_absent(absence);
         if self.is_planted(Mutant::KeepAbsenceToSelf) {
             return;

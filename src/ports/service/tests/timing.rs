@@ -103,3 +103,22 @@ fn the_transactions_and_messages_of_a_pipeline_and_a_pop_with_its_push_are_count
         assert_eq!(log.matches(command).count(), 1, "{command}: {log}");
     }
 }
+
+#[test]
+fn a_node_that_was_found_down_during_its_slow_command_keeps_its_clients_unless_it_was_replaced() {
+    const COMMAND_MS: u64 = 2500;
+    for is_replaced in [false, true] {
+        let clock = || Instant(READINGS.replace(READINGS.get() + 1) * COMMAND_MS * 1000);
+        let mut stage = Stage::with(3, Options { command_clock: Some(clock), ..options("") }, |_| {});
+        let [client, other] = [1, 2].map(|node| stage.redis(node, REDIS_PORT));
+        stage.ask(client, "SINTERSTORE target a b");
+        stage.cluster.pause(1);
+        stage.pass(COMMAND_MS);
+        if is_replaced {
+            assert_eq!(stage.ask(other, "SET key new"), "+OK");
+        }
+        stage.cluster.resume(1);
+        stage.pass(2000);
+        assert_eq!(stage.is_closed(client), is_replaced);
+    }
+}

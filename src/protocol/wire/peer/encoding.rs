@@ -144,7 +144,7 @@ structs! {
     Questions { keyspace, bytes: Shared<PEER_BODY_BYTES_MAX> }
     Lived { life, until }
     Introduction { lives: Incarnations, is_sound, missed, common: NoneIsZero, reaped, epoch, notify }
-    Absence { node, life, by, at }
+    Absence { node, life, by, at, is_bypassed }
     Listed { key, object }
     Share { sectors, bytes, evicted }
 }

@@ -618,6 +618,8 @@ pub struct Absence {
     pub by: NodeId,
     /// When, by that node's clock. It only tells one absence from another.
     pub at: Instant,
+    /// Whether that node has led or written without it. Otherwise it has only found it down.
+    pub is_bypassed: bool,
 }
 
 /// The reply to an introduction: the incarnations of the replying node, and what it knows of the dialer.

@@ -133,7 +133,7 @@ impl Fields {
                 sink.note("a list, set or hash of Redis was stored as its JSON text");
             }
             Writer::Consul if member.is("flags") && !is_zero => {
-                sink.leave_out("the flags of a key were left out")
+                sink.leave_out("the flags of a key were left out");
             }
             Writer::Etcd if member.is("lease") && !is_zero => {
                 sink.leave_out(
