@@ -29,6 +29,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         cluster: ClusterId(7),
         at,
         sectors: 16,
+        level: None,
         keyspaces: vec![SavedKeyspace {
             id: strong,
             name: "a".into(),
