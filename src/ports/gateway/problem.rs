@@ -71,7 +71,8 @@ pub(super) fn no_room() -> Response {
 
 /// 503: the process stalled, and the client may no longer want the write.
 pub(super) fn too_late() -> Response {
-    let text = "this process was stalled or away, and the request may have waited too long: nothing was done; ask again";
+    let text =
+        "this process was stalled, and the request may have waited too long: nothing was done; ask again";
     problem(503, "stood_still", text)
 }
 

@@ -105,7 +105,9 @@ fn check_files(write: fn(&mut Client, &str) -> String) {
     assert!(cluster.store_in("redis-0", 1).get("key").unwrap().value().unwrap() == &text);
 
     // A dump cannot hold a collection, so it must not call itself whole.
-    assert_eq!(Client::of(&mut cluster.nodes[0]).ask("SADD tags red"), "1");
+    // The second write of the key makes sure that the owners have applied the first, and do not only hold its frame.
+    let mut client = Client::of(&mut cluster.nodes[0]);
+    assert_eq!(["SADD tags red", "SADD tags blue"].map(|command| client.ask(command)), ["1", "1"]);
     cluster.kill_all();
     assert!(!cluster.nodes.iter().all(|node| has_string(&node.dir)));
 }
