@@ -161,7 +161,7 @@ fn land_commands(
         Some((commands.pop()?, reply))
     });
     answer_each(cx, spent.laps.is_empty().then_some(spent.each_ns), named, |end| {
-        ends.extend(has_pops.then_some(end))
+        ends.extend(has_pops.then_some(end));
     });
     for (at, reply) in &popped {
         loans::on_reply(cx, reply);

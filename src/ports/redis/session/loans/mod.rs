@@ -161,7 +161,7 @@ impl Lender {
                 finals.push(loan);
             }
             (Fate::Followed | Fate::Arrived | Fate::Unknown, _) => {
-                held.push_back(Loan { since: now, ..loan })
+                held.push_back(Loan { since: now, ..loan });
             }
         });
         let wait_ms = if planted.is(Mutant::KillBeforeAck) { 0 } else { LOAN_ACK_DELAY_MS };
