@@ -16,6 +16,7 @@ use crate::world::Outside;
 use gtstore_node::limits::WAITER_TURN_MS;
 use gtstore_ports::limits::REDIS_POLL_MS;
 use gtstore_protocol::mutant::Planted;
+use gtstore_protocol::ring::{Edit, LostPops};
 use gtstore_protocol::types::ConnId;
 use gtstore_values::reply::Reply;
 use std::collections::BTreeSet;
@@ -35,7 +36,9 @@ const SETTLE_MS: u64 = 120_000;
 /// # Errors
 /// The guarantee that was violated.
 pub fn run_waiters(seed: u64, planted: Planted) -> Result<(), String> {
-    let stage = Stage::new(seed, 3 + (seed % 3) as usize, TUNING, planted)?;
+    let mut stage = Stage::new(seed, 3 + (seed % 3) as usize, TUNING, planted)?;
+    // A returned pop could pass for one that has run twice. The scenario `queues` checks the returns.
+    stage.edit(KEYSPACE, &Edit::LostPops(LostPops::Drop))?;
     let mut run = Run { stage, conns: Vec::new(), keys: 0 };
     run.idle(GAP_MS)?;
     (0..6).try_for_each(|_| run.serve_in_order())?;

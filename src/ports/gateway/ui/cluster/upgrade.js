@@ -68,7 +68,7 @@ async function finish(level, cautions) {
     title: "Finish the upgrade?",
     effect: `This turns on the new release's features. After that no server can go back to the earlier release, and the
       only way back is a backup from before.`,
-    details: cautions.map((text) => notice("warn", text)),
+    details: el("div", {}, ...cautions.map((text) => notice("warn", text))),
     command: "gtstore cluster upgrade --finish",
     verb: "Finish the upgrade",
   });

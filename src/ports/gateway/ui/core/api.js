@@ -14,7 +14,8 @@ export class Refusal extends Error {
     super(text.replace(/\.$/, ""));
     this.status = status;
     this.code = code;
-    /** The JSON of the response, if there was one. @type {any} */
+    /** The JSON of the response, if there was one.
+     * @type {any} */
     this.problem = null;
   }
 }

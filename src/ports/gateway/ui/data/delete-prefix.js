@@ -10,7 +10,7 @@ import { runTask, Samples } from "./task.js";
 
 const KEYS_SHOWN = 5;
 /** The server begins no further step of a deletion after 10 seconds. */
-const DELETION_TIMEOUT_MS = 30_000;
+const DELETION_TIMEOUT_MS = 30000;
 
 /** Resolves to whether the list may be out of date.
  * @param {import("./listing.js").Scope} scope */
