@@ -37,7 +37,7 @@ pub fn results(
     if let Some(status) = idle.find_map(|(_, trial)| failure(trial)) {
         return Err(TransactionReply::Rejected { succeeded, op: 0, status });
     }
-    let mut taken: SmallVec<u16, TRANSACTION_KEYS_MAX> = smallvec::from_elem(0, trials.len());
+    let mut taken: SmallVec<u16, TRANSACTION_KEYS_MAX> = trials.iter().map(|_| 0).collect();
     let mut ops = Vec::with_capacity(positions.len());
     let mut read_bytes = positions.len().saturating_sub(TRANSACTION_OPS_MAX) * RESULT_BYTES;
     for (op, at) in (0..).zip(positions.iter().copied().map(usize::from)) {
