@@ -14,6 +14,7 @@ mod fields;
 pub mod files;
 mod flush;
 mod full_disk;
+mod histories;
 mod large;
 mod leases;
 mod loans;
