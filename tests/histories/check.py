@@ -15,7 +15,7 @@ from contextlib import ExitStack
 from itertools import count
 from random import Random
 
-from mixes import FORMS, LAST_READS, SIZES, TOPICS, Mix, waker
+from mixes import FORMS, LAST_READS, RACES, SIZES, TOPICS, Mix, waker
 from model import Command, Log, Refusal, Reply, brief, difference
 
 BURSTS = 12
@@ -115,6 +115,9 @@ def play(mix: Mix, addresses: list[str]) -> list[Log]:
             sockets.enter_context(connections[-1].socket)
         *players, helper = connections
         helper.prepare(["FLUSHDB"], ["CONFIG", "SET", "notify-keyspace-events", "K$g" * ("events" in mix.topics)])
+        if "resubscribing" not in mix.races:
+            for subscriber in players[3:]:
+                subscriber.ask(next(subscriber.bursts))
         has_progressed = True
         while True:
             for player in players:
@@ -149,7 +152,7 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=0)
     parser.add_argument("--commands", type=int, default=20_000, help="how many to send, at least")
     parser.add_argument("--show", type=int, default=3, help="how many differences to explain")
-    parser.add_argument("--without", action="append", default=[], choices=[*TOPICS, *FORMS, *SIZES])
+    parser.add_argument("--without", action="append", default=[], choices=[*TOPICS, *FORMS, *RACES, *SIZES])
     options = parser.parse_args()
     rounds, commands, differences, refusals = 0, 0, 0, Counter[str]()
     while commands < options.commands:

@@ -4,6 +4,7 @@ A round uses only a few topics and a few keys, so that its connections meet ofte
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from random import Random
 
 from model import READS, SCRIPT, Command
@@ -27,6 +28,8 @@ TOPICS = {
 }
 # The ways to send commands, beside one at a time.
 FORMS = ["pipelines", "multi", "watch", "scripts"]
+# What may race with a message. Otherwise one connection publishes, and one subscribes beforehand and only listens.
+RACES = ["publishers", "subscribers", "resubscribing", "reading-subscribers"]
 # What the first connection sends in a large round.
 SIZES = ["12000-keys", "long-values", "long-pipelines", "2000-keys"]
 KEYS = {"$s": ["a", "b", "c"], "$l": ["l", "m"], "$e": ["s", "t"]}
@@ -73,9 +76,10 @@ class Mix:
             self.subscriptions += [["PSUBSCRIBE", random.choice(["p?", "*:"]) + self.name], ["PSUBSCRIBE", "*:no"]]
         if "events" in self.topics:
             self.subscriptions += [["SUBSCRIBE", f"__keyspace@0__:{it}"] for it in KEYS["$s"]]
+        self.races = [it for it in RACES if self.subscriptions and random.random() < 0.6 and it not in without]
 
     def __str__(self) -> str:
-        return " ".join([*self.topics, *self.forms, *filter(None, [self.size])])
+        return " ".join([*self.topics, *self.forms, *self.races, *filter(None, [self.size])])
 
     def command(self, random: Random, templates: list[list[str]]) -> Command:
         words: list[str] = []
@@ -88,12 +92,13 @@ class Mix:
             words.append(word)
         return words
 
-    def writer(self, random: Random) -> Iterator[list[Command]]:
+    def writer(self, random: Random, is_first: bool = True) -> Iterator[list[Command]]:
         """Endless bursts of commands. A burst is sent in one piece."""
+        own = [it for it in self.templates if it[0] != "PUBLISH" or is_first or "publishers" in self.races]
         # Redis does not let a script block, and GTStore does not let it flush.
-        scripted = [it for it in self.templates if not waker(it) and it != ["FLUSHDB"]]
+        scripted = [it for it in own if not waker(it) and it != ["FLUSHDB"]]
         watchable = ["a", "b", "c", "l", "m", "h", "s", "z", "x"]
-        watchable = [key for key in watchable if any(key in self.names.get(w, [w]) for t in self.templates for w in t)]
+        watchable = [key for key in watchable if any(key in self.names.get(w, [w]) for t in own for w in t)]
 
         def some(templates: list[list[str]]) -> list[Command]:
             return [self.command(random, templates) for _ in range(random.randint(1, 3))]
@@ -107,9 +112,9 @@ class Mix:
                 lines[1:1] = ["OR"] * (random.random() < 0.3)
                 return [["EVAL", SCRIPT, str(len(keys)), *keys, *lines]]
             if form in ("multi", "watch"):
-                watch = [["WATCH", random.choice(watchable)], *some(self.templates)[1:]] if form == "watch" else []
-                return [*watch, ["MULTI"], *some(self.templates), ["EXEC" if random.random() < 0.95 else "DISCARD"]]
-            return some(self.templates) + some(self.templates) if form == "pipelines" else some(self.templates)[:1]
+                watch = [["WATCH", random.choice(watchable)], *some(own)[1:]] if form == "watch" else []
+                return [*watch, ["MULTI"], *some(own), ["EXEC" if random.random() < 0.95 else "DISCARD"]]
+            return some(own) + some(own) if form == "pipelines" else some(own)[:1]
 
         while True:
             burst = unit() + (unit() if "pipelines" in self.forms and random.random() < 0.3 else [])
@@ -118,8 +123,9 @@ class Mix:
 
     def roles(self) -> Sequence[Callable[[Random], Iterator[list[Command]]]]:
         """What each connection does. A reader can see a part of a large write before a writer hides it."""
-        writers = [self.large, self.reader, self.writer] if self.size else [self.writer] * 3
-        return writers + [self.subscriber] * (2 if self.subscriptions else 0)
+        other = partial(self.writer, is_first=False)
+        subscribers = [self.subscriber] * (bool(self.subscriptions) + ("subscribers" in self.races))
+        return [self.large if self.size else self.writer, self.reader if self.size else other, other, *subscribers]
 
     def reader(self, random: Random) -> Iterator[list[Command]]:
         reads = [it for it in self.templates if it[0] in READS and not waker(it)]
@@ -127,10 +133,11 @@ class Mix:
             yield [self.command(random, reads) for _ in range(random.randint(1, 2))]
 
     def subscriber(self, random: Random) -> Iterator[list[Command]]:
-        """It only reads, because the versions of Redis differ in where they put a message to its own sender."""
+        """It never writes, because the versions of Redis differ in where they put a message to its own sender."""
         yield random.sample(self.subscriptions, random.randint(1, len(self.subscriptions)))
-        for burst in self.reader(random):
-            if random.random() < 0.3:
+        for reads in self.reader(random):
+            burst = reads if "reading-subscribers" in self.races else []
+            if "resubscribing" in self.races and (not burst or random.random() < 0.3):
                 name, channel = random.choice(self.subscriptions)
                 burst.insert(random.randrange(2), [random.choice([name, name.replace("SUB", "UNSUB")]), channel])
             yield burst
