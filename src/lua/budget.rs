@@ -7,7 +7,9 @@ use std::rc::Rc;
 
 use mlua::Lua;
 
-use crate::limits::{CLOCK_STEPS, HOOK_INSTRUCTIONS, INSTRUCTION_STEPS, WATCHED_NS_PER_STEP};
+use crate::limits::{
+    CLOCK_STEPS, HOOK_INSTRUCTIONS, INSTRUCTION_STEPS, TIMED_STEPS_MAX, WATCHED_NS_PER_STEP,
+};
 
 /// The work and memory that one execution (run) of a script may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,12 +74,6 @@ impl Budget {
         if spent / CLOCK_STEPS == before / CLOCK_STEPS { Ok(()) } else { self.check_clock() }
     }
 
-    /// Raises the running script's limit on work by `steps`. Its time limit is derived from that limit, and so rises
-    /// too.
-    pub fn grant(&self, steps: usize) {
-        self.0.steps_max.set(self.0.steps_max.get().saturating_add(steps));
-    }
-
     /// The work that the current or last script has done, in steps of about a nanosecond. It never exceeds the script's
     /// limit.
     pub fn spent(&self) -> usize {
@@ -93,7 +89,11 @@ impl Budget {
     /// Ends the run if a clock is set and shows that the run has taken too long. Work that charges no steps calls this
     /// periodically.
     pub fn check_clock(&self) -> mlua::Result<()> {
-        if self.timed_steps() > self.0.steps_max.get() { Err(self.abort()) } else { Ok(()) }
+        if self.timed_steps() > self.0.steps_max.get().min(TIMED_STEPS_MAX) {
+            Err(self.abort())
+        } else {
+            Ok(())
+        }
     }
 
     /// Ends the run with `Failure::TooLong`. No `pcall` catches the error.

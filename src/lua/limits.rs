@@ -29,6 +29,8 @@ pub(crate) const BYTES_PER_STEP: usize = 4;
 /// A script's work limit is counted in steps. If a clock is set, the script is also stopped after this many nanoseconds
 /// of real time per step of that limit. The factor is above 1 so that the step count is usually reached first.
 pub(crate) const WATCHED_NS_PER_STEP: u64 = 2;
+/// The clock stops a script after the time of this many steps, which is four seconds, however high its limit is.
+pub(crate) const TIMED_STEPS_MAX: usize = 2_000_000_000;
 /// Steps between two readings of the clock inside library functions.
 pub(crate) const CLOCK_STEPS: usize = 1 << 14;
 /// The compiler's time limit in nanoseconds: this much, plus as much again for each 512 bytes of the script. Only

@@ -29,12 +29,6 @@ pub(crate) const LONG_STEPS_PER_BYTE: usize = 8;
 /// A long step (a very large command, MULTI or script) may use as many keys as its size limit divided by this number of
 /// bytes. That is about the memory that one key takes at the leader while the step runs.
 pub(crate) const LONG_STEP_BYTES_PER_KEY: usize = 1024;
-/// In a long step, a script's work limit grows whenever one of its commands reads or adds data that was not used
-/// before. It grows by this many times that command's work, which covers what the script does with the data.
-pub(crate) const EARNED_PER_STEP: usize = 8;
-/// The least amount by which a script's work limit grows in a long step, for each further key that it loads and each
-/// command that uses new data. The unit is steps of about a nanosecond.
-pub(crate) const EARNED_STEPS_MIN: usize = 20_000;
 /// The size of a collection's pages in bytes, and of the largest collection that stays in its key's value.
 pub const PAGE_BYTES: usize = 1024;
 /// Most bytes of collection pages that a short step reads, which takes some 30 ms. That is twice what its reply can
@@ -116,8 +110,11 @@ pub(crate) const REDIS_PICKS_MAX: usize = 100_000;
 pub(crate) const REDIS_SCRIPT_BYTES_MAX: usize = gtstore_lua::limits::SCRIPT_BYTES_MAX;
 /// Bytes of scripts that a node keeps in memory, as texts and again compiled. One that was dropped is fetched again.
 pub(crate) const REDIS_SCRIPTS_BYTES: usize = 16 << 20;
-/// Most work of a script with the commands that it calls, in steps of about a nanosecond, unless it earns more in a
-/// long step. The node serves nobody else meanwhile.
+/// Most work of a script in a long step, in steps of about a nanosecond. A simple instruction is charged several times
+/// its cost, so this allows what Redis runs in a second.
+pub(crate) const REDIS_LONG_SCRIPT_STEPS_MAX: usize = 4_000_000_000;
+/// Most work of a script with the commands that it calls in a short step, in steps of about a nanosecond. The node
+/// serves nobody else meanwhile.
 pub(crate) const REDIS_SCRIPT_STEPS_MAX: usize = 100_000_000;
 /// Most memory that a script takes, in bytes.
 pub(crate) const REDIS_SCRIPT_MEMORY_BYTES_MAX: usize = 64 << 20;

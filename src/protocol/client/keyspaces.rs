@@ -331,8 +331,8 @@ impl KeyspaceCall {
         Progress::Next(Box::new(Self { request, keyspace, details, purpose, ..self }))
     }
 
-    /// The error for a failed request that sets a detail. The rest of the change was made, so the error's kind must not
-    /// say that nothing was done. `before` has the details from before that request.
+    /// The error for a failed request that sets a detail. Its text says that the rest of the change was made.
+    /// `before` has the details from before that request.
     fn without_details(&self, before: KeyspaceDetails, cause: &Error) -> Error {
         let (name, why) = (&self.keyspace.name, &cause.text);
         let unset = [
@@ -343,12 +343,15 @@ impl KeyspaceCall {
         let (is_plural, unset) = (unset[0].is_some(), Vec::from_iter(unset.into_iter().flatten()));
         let (verb, them) = if is_plural || unset.len() > 1 { ("are", "them") } else { ("is", "it") };
         let what = unset.join(" and its ");
-        let state = if is_without_effect(cause) { format!("{verb} not") } else { "may not be".to_owned() };
+        let (kind, state) = match is_without_effect(cause) {
+            true => (cause.kind, format!("{verb} not")),
+            false => (ErrorKind::Unknown, "may not be".to_owned()),
+        };
         let text = format!(
             "keyspace {name:?} has its settings, but its {what} {state} set: {why}; set {them} with `gtstore keyspace \
              set`"
         );
-        Error::new(ErrorKind::Unknown, text)
+        Error::new(kind, text)
     }
 }
 
@@ -428,13 +431,13 @@ mod tests {
 
         let created = create.finish(Ok(Answer::Told(ClientReply::KeyspaceCreated(id))));
         let Ok(Progress::Next(limit)) = created else { panic!("{created:?}") };
-        for (cause, said) in [
-            (busy, "limits are not set"),
-            (Error::new(ErrorKind::Failed, v1::NO_MAJORITY), "limits are not set"),
-            (Error::new(ErrorKind::Timeout, "no reply"), "limits may not be set"),
+        for (cause, kind, said) in [
+            (busy, ErrorKind::Refused, "limits are not set"),
+            (Error::new(ErrorKind::Failed, v1::NO_MAJORITY), ErrorKind::Failed, "limits are not set"),
+            (Error::new(ErrorKind::Timeout, "no reply"), ErrorKind::Unknown, "limits may not be set"),
         ] {
             let error = limit.clone().finish(Err(cause)).unwrap_err();
-            assert_eq!(error.kind, ErrorKind::Unknown);
+            assert_eq!(error.kind, kind);
             assert!(error.text.contains(said) && error.text.contains("keyspace set"), "{error}");
         }
     }

@@ -77,9 +77,8 @@ pub const TRANSFERS_TOLD_MAX: usize = 32_768;
 /// random id, at each start. The list must fit into one block of the identity file.
 pub const FORMER_LIVES_MAX: usize = 300;
 /// Most keyspaces of a cluster. Each is a row in the table that every node holds.
-pub const KEYSPACES_MAX: usize = 256;
-/// The number of Redis' numbered databases, which are the keyspaces `redis-0` to `redis-255`. A cluster has no room
-/// for more keyspaces.
+pub const KEYSPACES_MAX: usize = 512;
+/// The number of Redis' numbered databases, which are the keyspaces `redis-0` to `redis-255`.
 pub const REDIS_DATABASES: usize = 256;
 /// The number of databases that Redis has by default, and that clients can select below level 12.
 pub const REDIS_DATABASES_DEFAULT: u8 = 16;

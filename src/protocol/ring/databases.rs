@@ -59,6 +59,13 @@ impl Table {
         numbered.into_iter()
     }
 
+    /// How many copies every acknowledged write to a keyspace has. One that does not exist yet will have a majority.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn write_quorum_of(&self, name: &str) -> u8 {
+        self.keyspace(name).map_or(self.usual_n() / 2 + 1, |(_, keyspace)| keyspace.settings.w)
+    }
+
     /// Whether one node leads all keys of a keyspace, as the master of a Redis database does.
     #[doc(hidden)]
     #[must_use]

@@ -4,7 +4,7 @@
 //! decides what a server sends and stores, whatever the two ends of a link could agree on. See
 //! `docs/design/upgrades.md`.
 
-use crate::limits::{LARGE_VALUE_BYTES_HIGH, LARGE_VALUE_BYTES_MAX};
+use crate::limits::{KEYSPACES_MAX, LARGE_VALUE_BYTES_HIGH, LARGE_VALUE_BYTES_MAX};
 use std::fmt;
 
 /// A version of what servers send each other and store.
@@ -29,6 +29,12 @@ impl Level {
     #[must_use]
     pub fn value_bytes_max(self) -> usize {
         if self >= Self::TWELVE { LARGE_VALUE_BYTES_MAX } else { LARGE_VALUE_BYTES_HIGH }
+    }
+
+    /// The most keyspaces that all servers of this level can read in a table.
+    #[must_use]
+    pub fn keyspaces_max(self) -> usize {
+        if self >= Self::THIRTEEN { KEYSPACES_MAX } else { 256 }
     }
 
     /// Checks that a cluster at this level may use a feature that requires `needed`. `feature` names it in the error.

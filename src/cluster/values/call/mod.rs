@@ -185,8 +185,8 @@ impl Call {
             return view.note_over_limit(commands::TOO_MUCH_WRITTEN);
         }
         let page_cache = view.page_cache();
-        let of_pages = || page_cache.map_or((0, 0), |cache| (cache.steps(), cache.touched_bytes()));
-        let ((page_steps, touched_bytes), steps) = (of_pages(), view.work().steps());
+        let steps_of_pages = || page_cache.map_or(0, PageCache::steps);
+        let page_steps = steps_of_pages();
         page_cache.into_iter().for_each(PageCache::begin_command);
         page_cache.into_iter().for_each(|page_cache| page_cache.count(Lookups::of(self, view)));
         // A return has the events of the push that it runs.
@@ -204,11 +204,8 @@ impl Call {
             None => run(),
         };
         noting.into_iter().for_each(|(keys, journal)| keys.note(&reply, view, journal));
-        let (weight, after) = (reply.weight(), of_pages());
-        view.work().charge(after.0.saturating_sub(page_steps) + weight);
-        if after.1 > touched_bytes {
-            view.work().earn(view.work().steps() - steps);
-        }
+        let weight = reply.weight();
+        view.work().charge(steps_of_pages().saturating_sub(page_steps) + weight);
         let reply = if !writes && weight > limits.bytes(REDIS_KEY_REPLY_BYTES_MAX) {
             commands::reply_too_large()
         } else {

@@ -170,8 +170,6 @@ impl<'a> View<'a> {
             let is_read = paged.is_some() && !self.limits().has_cheap_searches();
             let work = range.len() * (SCANNED_ENTRY + if is_read { READ_ENTRY } else { 0 });
             self.work().reserve(work)?;
-            // Job queues search one list for each job that they remove, so every search earns a script time.
-            self.work().earn_by_search(work);
             let before = found.len();
             if let Some(paged) = &mut paged {
                 paged.search(range, wanted, &mut found)?;

@@ -33,6 +33,9 @@ pub trait Surroundings: std::fmt::Debug {
     /// How many copies every acknowledged write has.
     fn write_quorum(&self) -> u8;
 
+    /// The number of the database; `None` for a keyspace that is selected by its name.
+    fn database(&self) -> Option<u8>;
+
     /// What times the commands that a script calls; `None` if they are not timed.
     fn stopwatch(&self) -> Option<&crate::timing::Stopwatch> {
         None
@@ -54,7 +57,6 @@ impl<'a> View<'a> {
             return Err(self.note_over_limit(TOO_MUCH_WORK));
         }
         let stored = surroundings.fetch(key).ok_or_else(|| self.note_over_limit(OUT_OF_REACH))?;
-        self.work().earn(stored.as_ref().map_or(0, |stored| stored.bytes.len()));
         self.load(key.clone(), stored);
         Ok(())
     }

@@ -4,7 +4,7 @@
 //! count. Scripts are the exception: a script is charged its measured CPU time, up to a cap, if that exceeds its count.
 
 use crate::footprint::TOO_MUCH_MEMORY;
-use crate::limits::{EARNED_PER_STEP, EARNED_STEPS_MIN, REDIS_SCRIPT_STEPS_MAX, REDIS_STEPS_MAX};
+use crate::limits::REDIS_STEPS_MAX;
 use crate::reply::Reply;
 use std::cell::Cell;
 
@@ -46,12 +46,11 @@ pub(crate) fn is_over_budget(reply: &Reply) -> bool {
 pub struct Work {
     steps: Cell<usize>,
     steps_max: Cell<usize>,
-    earned: Cell<usize>,
 }
 
 impl Default for Work {
     fn default() -> Self {
-        Self { steps: Cell::new(0), steps_max: Cell::new(REDIS_STEPS_MAX), earned: Cell::new(0) }
+        Self { steps: Cell::new(0), steps_max: Cell::new(REDIS_STEPS_MAX) }
     }
 }
 
@@ -63,32 +62,6 @@ impl Work {
 
     pub(crate) fn set_cap(&self, steps_max: usize) {
         self.steps_max.set(steps_max);
-    }
-
-    /// Raises the scripts' work limit in a long step, because `steps` of work were spent on keys or pages that the
-    /// commands had not used before.
-    pub(crate) fn earn(&self, steps: usize) {
-        self.earned.set(self.earned().saturating_add(EARNED_STEPS_MIN));
-        self.earn_by_search(steps);
-    }
-
-    /// Like [`earn`](Self::earn), for the search of a list. That may be repeated, so it earns no minimum: the search of
-    /// a short list must earn less than its call costs.
-    pub(crate) fn earn_by_search(&self, steps: usize) {
-        let earned = self.earned().saturating_add(steps.saturating_mul(EARNED_PER_STEP));
-        self.earned.set(earned.min(self.steps_max.get()));
-    }
-
-    /// The steps that scripts may take beyond their usual limit in a long step. A script that only computes, or reads
-    /// the same data again and again, earns none.
-    pub(crate) fn earned(&self) -> usize {
-        self.earned.get()
-    }
-
-    /// Whether a script that a limit has ended has done enough work on stored data to be run again in a long step.
-    #[must_use]
-    pub fn deserves_long_step(&self) -> bool {
-        self.earned() >= REDIS_SCRIPT_STEPS_MAX / 2
     }
 
     /// The steps so far.
@@ -114,25 +87,5 @@ impl Work {
         }
         self.charge(steps);
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::call::Call;
-    use crate::commands::View;
-    use bytes::Bytes;
-
-    #[test]
-    fn searching_a_short_list_again_and_again_deserves_no_long_step() {
-        let call = |words: [&'static str; 3]| Call::parse(words.map(Bytes::from).to_vec()).unwrap();
-        let mut view = View::new(1, 0, 100);
-        view.load("q".into(), None);
-        assert_eq!(call(["rpush", "q", "a"]).run(&mut view), Reply::Integer(1));
-        for _ in 0..REDIS_SCRIPT_STEPS_MAX / EARNED_STEPS_MIN {
-            assert_eq!(call(["lpos", "q", "a"]).run(&mut view), Reply::Integer(0));
-        }
-        assert!(!view.work().deserves_long_step());
     }
 }

@@ -333,11 +333,6 @@ impl<'a> PageCache<'a> {
         self.effort.borrow().steps
     }
 
-    /// The bytes of the distinct pages that have been read, and of those that are changed.
-    pub(super) fn touched_bytes(&self) -> usize {
-        self.effort.borrow().read_bytes + self.written_bytes()
-    }
-
     /// Resets the count of page bytes visited, since each command has its own limit for that.
     pub(super) fn begin_command(&self) {
         self.effort.borrow_mut().visited_bytes = 0;

@@ -507,12 +507,7 @@ impl<'a> State<'a> {
         if let Some(error) =
             refusal.as_ref().or(view.over_limit()).filter(|_| !is_full && !is_barred && lack.is_none())
         {
-            // Decide whether to run the command again with higher limits (as a long step). That is done if it has
-            // exceeded a limit on size. A script that has run out of time or memory is run again only if it has done
-            // much work on stored data, as opposed to only computing.
-            let has_earned =
-                view.work().deserves_long_step() && ![KEYSPACE_FULL, TOO_MUCH_MEMORY].contains(error);
-            self.needs_long_step |= has_earned || is_about_size(error);
+            self.needs_long_step |= is_about_size(error);
         }
         if refusal.is_some() || is_full {
             before.into_iter().for_each(|(page_cache, mark, _)| page_cache.undo(mark));
@@ -670,7 +665,9 @@ fn listings_of(calls: &[Call]) -> Listings {
 pub fn is_about_size(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(_))
         && *reply != TOO_MUCH_MEMORY
-        && (is_over_budget(reply) || [TOO_LARGE, TOO_MUCH_WRITTEN, reply_too_large()].contains(reply))
+        && (is_over_budget(reply)
+            || crate::scripts::is_ended(reply)
+            || [TOO_LARGE, TOO_MUCH_WRITTEN, reply_too_large()].contains(reply))
 }
 
 #[inline]

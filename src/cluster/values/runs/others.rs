@@ -21,6 +21,8 @@ pub struct Outside<'a> {
     pub may_be_heard: &'a dyn Fn(&Publication) -> bool,
     /// See [`Surroundings::write_quorum`].
     pub write_quorum: u8,
+    /// The name of the keyspace.
+    pub keyspace: &'a str,
 }
 
 /// The keys that were added to a batch while it ran, because a command has used them without naming them.
@@ -104,6 +106,10 @@ impl Surroundings for Others<'_> {
 
     fn write_quorum(&self) -> u8 {
         self.outside.write_quorum
+    }
+
+    fn database(&self) -> Option<u8> {
+        gtstore_protocol::ring::database_number(self.outside.keyspace)
     }
 
     fn stopwatch(&self) -> Option<&crate::timing::Stopwatch> {

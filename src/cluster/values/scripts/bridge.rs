@@ -71,16 +71,13 @@ impl<'b, 'v> Bridge<'b, 'v> {
     ) -> LuaResult<(bool, Value)> {
         self.budget.charge(CALL_STEPS + count * WORD_STEPS)?;
         self.note_heap(lua.used_memory());
-        let (before, earned) = (self.view.work().steps(), self.view.work().earned());
+        let before = self.view.work().steps();
         let (Ok(reply) | Err(reply)) = match is_command {
             true => self.words(count, &args).and_then(parse).and_then(|call| self.run_timed(&call)),
             false => self.choose_protocol(count, &args),
         };
         if self.view.over_limit().is_some() {
             return Err(self.budget.abort());
-        }
-        if self.view.limits().is_long() {
-            self.budget.grant(self.view.work().earned() - earned);
         }
         let steps = self.view.work().steps() - before;
         self.shared_steps += steps;
@@ -158,9 +155,7 @@ impl<'b, 'v> Bridge<'b, 'v> {
             Class::Database(
                 command @ (Database::Keys | Database::Scan | Database::Size | Database::RandomKey),
             ) => self.view.list(command, &call.args[1..]),
-            Class::Database(Database::Wait) => {
-                wait(&call.args, self.view.surroundings().map_or(1, |it| it.write_quorum()))
-            }
+            Class::Database(Database::Wait) => wait(&call.args, self.write_quorum()),
             Class::Database(Database::Flush | Database::FlushAll) => Err(NOT_ALLOWED),
             Class::Session(own) => self.run_own(own, &call.args),
         }
@@ -192,14 +187,21 @@ impl<'b, 'v> Bridge<'b, 'v> {
             (Own::Time, _) => {
                 Ok(Reply::bulks([now_ms / 1000, now_ms % 1000 * 1000].map(|it| it.to_string().into())))
             }
-            (Own::Info, sections) => info(sections),
-            (Own::Select, [number]) => integer(number)
-                .and(Err(Reply::fixed_error("ERR a script runs in one database; SELECT it before EVAL"))),
+            (Own::Info, sections) => info(sections, self.write_quorum()),
+            (Own::Select, [number]) => {
+                let own = self.view.surroundings().and_then(|it| it.database());
+                let other = Reply::fixed_error("ERR a script runs in one database; SELECT it before EVAL");
+                if own.map(i64::from) == Some(integer(number)?) { Ok(Reply::OK) } else { Err(other) }
+            }
             (Own::PubSub(PubSub::Publish(topic)), [channel, payload]) => {
                 self.publish(topic, channel, payload)
             }
             _ => Err(NOT_ALLOWED),
         }
+    }
+
+    fn write_quorum(&self) -> u8 {
+        self.view.surroundings().map_or(1, |it| it.write_quorum())
     }
 
     /// Keeps a message until the commit. Its subscribers cannot be counted before that, so the reply is 1 unless it is
@@ -249,14 +251,15 @@ const _: () = assert!(REDIS_SCRIPT_PUBLISHED_BYTES_MAX == 4 << 20);
 
 /// Answers INFO inside a script, with only the lines that are the same at every node. The script may run at a different
 /// node from the one that its client is connected to.
-fn info(names: &[Bytes]) -> Result<Reply, Reply> {
+fn info(names: &[Bytes], write_quorum: u8) -> Result<Reply, Reply> {
     let is_among = |name: &Bytes, all: &[&str]| all.iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()));
     let is_all = |name: &Bytes| is_among(name, &["default", "all", "everything"]);
     if !names.iter().all(|name| is_all(name) || is_among(name, &["server", "replication"])) {
         return Err(Reply::fixed_error("ERR in a script, INFO has only the sections server and replication"));
     }
     let server = format!("redis_version:{}", crate::REDIS_VERSION);
-    let sections = [("Server", server.as_str()), ("Replication", "role:master")];
+    let replication = format!("role:master\r\nconnected_slaves:{}", write_quorum - 1);
+    let sections = [("Server", server), ("Replication", replication)];
     let is_meant =
         |title: &str| names.is_empty() || names.iter().any(|name| is_all(name) || is_among(name, &[title]));
     let texts =

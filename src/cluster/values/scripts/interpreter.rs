@@ -4,7 +4,10 @@ use super::bridge::Bridge;
 use super::library::Recent;
 use super::{Bound, Digest, NO_SCRIPT, api, convert};
 use crate::commands::View;
-use crate::limits::{REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPT_MEMORY_BYTES_MAX, REDIS_SCRIPT_STEPS_MAX};
+use crate::limits::{
+    REDIS_LONG_SCRIPT_STEPS_MAX, REDIS_SCRIPT_BYTES_MAX, REDIS_SCRIPT_MEMORY_BYTES_MAX,
+    REDIS_SCRIPT_STEPS_MAX,
+};
 use crate::reply::Reply;
 use gtstore_lua::mlua::{self, Table, Value};
 use gtstore_lua::{Failure, KeyHash, Limits, Sandbox};
@@ -17,6 +20,11 @@ use std::rc::Rc;
 pub(super) const TOO_LONG: Reply = Reply::fixed_error(
     "ERR the script was ended, because it ran for too long; nothing was changed; do less in one call",
 );
+
+/// Whether an error says that a script was ended for its time or its memory.
+pub(crate) fn is_ended(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(error) if error.text.starts_with("ERR the script was ended"))
+}
 
 /// Runs scripts, and keeps those compiled that were used lately. Nothing that one script does is seen by the next.
 #[derive(Default)]
@@ -91,8 +99,9 @@ impl Interpreter {
     ) -> Result<Reply, Reply> {
         let (compiled, Machine { sandbox, hook }) = (self.find(bound.digest, bound.text)?, self.machine()?);
         // The scripts of a MULTI share the limit.
-        let earned = if view.limits().is_long() { view.work().earned() } else { 0 };
-        let steps = (REDIS_SCRIPT_STEPS_MAX + earned).saturating_sub(view.work().steps());
+        let steps_max =
+            if view.limits().is_long() { REDIS_LONG_SCRIPT_STEPS_MAX } else { REDIS_SCRIPT_STEPS_MAX };
+        let steps = steps_max.saturating_sub(view.work().steps());
         let memory_bytes = view.limits().script_bytes(self.budget.per_request(REDIS_SCRIPT_MEMORY_BYTES_MAX));
         let (limits, seed) = (Limits { steps, memory_bytes }, view.draw());
         let may_write = may_write && compiled.may_write;

@@ -20,6 +20,7 @@ mod locks;
 mod tests;
 
 pub use interpreter::Interpreter;
+pub(crate) use interpreter::is_ended;
 pub use library::{Library, index_key, is_script_key};
 pub use locks::is_lock_script;
 

@@ -76,6 +76,7 @@ impl Leader {
                 scripts: Some(&self.scripts),
                 may_be_heard: &|_| true,
                 write_quorum: 2,
+                keyspace: "redis-3",
             }),
         );
         for (at, stored) in ran.changes {

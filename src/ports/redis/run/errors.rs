@@ -52,7 +52,7 @@ pub(super) fn refusal(reason: Rejection) -> Reply {
         Rejection::UnknownKeyspace => {
             return Reply::fixed_error(
                 "ERR the database's keyspace does not exist. A numbered one is created at its first use, which needs \
-                 the manager; see `gtstore health` and `gtstore keyspace list`",
+                 the manager, and room below the limit on keyspaces; see `gtstore health` and `gtstore keyspace list`",
             );
         }
         Rejection::Unconfirmed => (Fate::Unknown, "ERR outcome unknown:"),

@@ -214,6 +214,10 @@ impl Surroundings for Trial<'_> {
     fn write_quorum(&self) -> u8 {
         self.cx.write_quorum(self.database)
     }
+
+    fn database(&self) -> Option<u8> {
+        gtstore_protocol::ring::database_number(self.database.keyspace())
+    }
 }
 
 impl Lister for Trial<'_> {

@@ -142,8 +142,7 @@ impl TaskContext<'_> {
 
     /// How many copies every acknowledged write to a database has.
     pub(super) fn write_quorum(&self, database: &Database) -> u8 {
-        let majority = || self.local.table.map_or(1, |table| table.usual_n() / 2 + 1);
-        self.settings(database).map_or_else(majority, |settings| settings.w)
+        self.local.table.map_or(1, |table| table.write_quorum_of(database.keyspace()))
     }
 
     /// The settings of a database whose keyspace exists.

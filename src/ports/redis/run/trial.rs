@@ -64,7 +64,7 @@ pub(super) fn try_all(
             page_caches.iter().zip(marks).for_each(|(page_cache, mark)| page_cache.undo(mark));
             break;
         }
-        needs_long_step |= ran.is_err() && views.values().any(|view| view.work().deserves_long_step());
+        needs_long_step |= ran.as_ref().is_err_and(gtstore_values::runs::is_about_size);
         if ran.is_ok() || cx.local.node.is_planted(Mutant::KeepEndedScript) {
             grows |= views.values().any(View::needs_room);
             trials.iter().zip(views.values_mut()).for_each(|(trial, view)| trial.keep(view));

@@ -45,7 +45,7 @@ fn a_script_that_removes_one_page_of_jobs_gets_its_count_and_the_time_for_its_se
 
 #[test]
 #[ignore = "slow without optimisation"]
-fn a_script_may_search_one_list_for_longer_than_it_may_compute() {
+fn a_script_may_search_one_long_list_hundreds_of_times() {
     const SEARCH: &str = "for id = 1, 400 do redis.call('LREM', 'waiting', 0, id) end return 1";
     let (mut stage, client) = queue(50_000);
     assert_eq!([eval(&mut stage, client, SEARCH, &[]), stage.ask(client, "LLEN waiting")], [":1", ":49600"]);
@@ -69,4 +69,27 @@ fn one_script_scans_and_deletes_20_000_keys_among_others() {
         assert_eq!(eval(&mut stage, client, FILL, &[prefix]), ":1");
     }
     assert_eq!([eval(&mut stage, client, FLUSH, &[]), stage.ask(client, "DBSIZE")], [":20000", ":5000"]);
+}
+
+#[test]
+fn a_script_may_select_its_own_database_and_no_other() {
+    const SELECT: &str = "redis.call('SELECT', ARGV[1]) return redis.call('INCR', 'visits')";
+    let mut stage = Stage::new(3);
+    let client = stage.redis(2, REDIS_PORT);
+    assert_eq!(eval(&mut stage, client, SELECT, &["0"]), ":1");
+    assert!(eval(&mut stage, client, SELECT, &["1"]).contains("a script runs in one database"));
+}
+
+#[test]
+#[ignore = "slow without optimisation"]
+fn a_script_that_is_too_long_for_a_short_step_runs_in_a_long_one() {
+    const ADD: &str = "for at = 1, 5000 do redis.call('PFADD', 'visitors' .. at, at) end return 1";
+    const COUNT: &str = "local sum = 0 for at = 1, 5000 do sum = sum + redis.call('PFCOUNT', 'visitors' .. at) end return sum";
+    const COMPUTE: &str = "local sum = 0 for at = 1, 2e7 do sum = sum + 1 end return sum";
+    let mut stage = Stage::new(3);
+    let client = stage.redis(2, REDIS_PORT);
+    assert_eq!(
+        [ADD, COUNT, COMPUTE].map(|it| eval(&mut stage, client, it, &[])),
+        [":1", ":5000", ":20000000"]
+    );
 }

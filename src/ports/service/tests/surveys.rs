@@ -95,7 +95,8 @@ fn info_answers_within_half_a_second_without_a_majority_and_says_what_is_up() {
     let client = stage.redis(3, REDIS_PORT);
     assert_eq!(stage.ask(client, "MSET a 1 b 2"), "+OK");
     stage.pass(1000);
-    assert_eq!(info(&mut stage, client, FIELDS), "master 2 3 3 keys=2,expires=0,avg_ttl=0");
+    assert_eq!(info(&mut stage, client, FIELDS), "master 1 3 3 keys=2,expires=0,avg_ttl=0");
+    assert_eq!(stage.ask(client, "WAIT 1 0"), ":1");
     [1, 2].into_iter().for_each(|node| stage.cluster.pause(node));
     stage.send(client, "INFO");
     stage.pass(500);
@@ -274,4 +275,18 @@ fn the_commands_of_a_session_that_ask_all_nodes_take_effect_in_their_order() {
     stage.pass(1000);
     let replies = stage.heard(client);
     assert!(replies.contains("ECHO hi") && replies.ends_with("+OK"), "{replies}");
+}
+
+#[test]
+fn a_kill_by_age_closes_only_the_older_clients_of_all_nodes() {
+    let mut stage = Stage::new(3);
+    let old = stage.redis(1, REDIS_PORT);
+    let old_id = stage.ask(old, "CLIENT ID");
+    stage.pass(3000);
+    let [young, killer] = [1, 2].map(|node| stage.redis(node, REDIS_PORT));
+    assert_eq!(stage.ask(killer, "CLIENT KILL MAXAGE 0"), "-ERR maxage should be greater than 0");
+    assert_eq!(stage.ask(killer, "CLIENT KILL MAXAGE 2"), ":1");
+    stage.pass(500);
+    assert_eq!(stage.ask(young, "PING"), "+PONG");
+    assert_eq!(stage.ask(killer, &format!("CLIENT KILL ID {}", old_id.trim_start_matches(':'))), ":0");
 }

@@ -28,7 +28,7 @@ pub use standby::{MIRROR_RECORDS, Standby};
 pub use state::{KeyspaceState, SEAL_LIFTED};
 
 use super::{Conflict, Durability, Keyspace, KeyspaceSettings, Level, NameError, Placement, Revision, Table};
-use crate::limits::{FLUSH_DRAINING_MAX, FLUSH_IDS_MAX, KEYSPACE_IDS_MAX, KEYSPACES_MAX, REPLICAS_MAX};
+use crate::limits::{FLUSH_DRAINING_MAX, FLUSH_IDS_MAX, KEYSPACE_IDS_MAX, REPLICAS_MAX};
 use crate::types::{Epoch, KeyspaceId, NodeId};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -207,9 +207,9 @@ impl Table {
             let text = format!("keyspace {name:?} exists with other settings; see `gtstore keyspace list`");
             return if is_same { Ok(id) } else { Err(KeyspaceError::Exists(text)) };
         }
-        if self.keyspaces.len() >= KEYSPACES_MAX {
-            let text =
-                format!("there are {KEYSPACES_MAX} keyspaces already, the most there can be; delete one");
+        if self.keyspaces.len() >= self.level.keyspaces_max() {
+            let count = self.keyspaces.len();
+            let text = format!("there are {count} keyspaces already, the most there can be; delete one");
             return Err(KeyspaceError::Limit(text));
         }
         let id = self.unused_id(is_strong)?;
@@ -318,7 +318,7 @@ impl Table {
             && self.keyspaces.get(&id).is_some_and(|keyspace| !keyspace.is_draining())
             && self.unused_id(true).is_ok_and(is_spare)
             && self.draining().count() < FLUSH_DRAINING_MAX
-            && self.keyspaces.len() < KEYSPACES_MAX
+            && self.keyspaces.len() < self.level.keyspaces_max()
             && !self.redistributes(id)
             && !self.is_copy(id)
     }

@@ -9,7 +9,7 @@ use crate::redis::session::state::{Context, Pause, ReplyMode, Session, Shared, S
 use crate::redis::session::survey::{self, Asked, Part, Subject};
 use crate::redis::session::tracking::Mode;
 use bytes::Bytes;
-use gtstore_protocol::types::Now;
+use gtstore_protocol::types::{Instant, Now};
 use gtstore_protocol::wire::peer::Topic;
 use gtstore_values::commands::integer;
 use gtstore_values::reply::Reply;
@@ -104,7 +104,7 @@ fn everywhere(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, 
         match order {
             Order::List(..) => Reply::Text(text),
             Order::Kill(filter) => {
-                let count = count.saturating_add(kill_own(cx.session, &filter).into());
+                let count = count.saturating_add(kill_own(cx.session, &filter, cx.now.mono).into());
                 // An id or an address names one client, so no other node matters once that is found.
                 let is_done = count > 0 && (filter.id.is_some() || filter.peer.is_some());
                 let error = survey::unconfirmed(cx.host, parts).filter(|_| !is_done);
@@ -134,7 +134,8 @@ pub(in crate::redis::session) fn part(asked: &mut Asked<'_>, words: &[Bytes]) ->
             Reply::Text(meant.into_iter().map(|session| line(*now, shared, session)).collect())
         }
         Order::Kill(filter) => {
-            let meant = open.filter(|session| filter.admits(session) && name_of(*host, session) != *asker);
+            let meant =
+                open.filter(|session| filter.admits(session, now.mono) && name_of(*host, session) != *asker);
             Reply::count(meant.fold(0, |count, session| {
                 session.stage = Stage::Killed;
                 shared.wake(session);
@@ -164,8 +165,8 @@ pub(in crate::redis::session) fn part(asked: &mut Asked<'_>, words: &[Bytes]) ->
 }
 
 /// Ends the session that has sent a CLIENT KILL if it is meant too, and returns whether it is. It still gets its reply.
-fn kill_own(own: &mut Session, filter: &Filter) -> bool {
-    let is_meant = !filter.skips_caller && filter.admits(own);
+fn kill_own(own: &mut Session, filter: &Filter, now: Instant) -> bool {
+    let is_meant = !filter.skips_caller && filter.admits(own, now);
     if is_meant && own.stage == Stage::Open {
         own.stage = Stage::Ended;
     }
@@ -264,6 +265,8 @@ struct Filter {
     local: Option<Bytes>,
     user: Option<Bytes>,
     kind: Option<&'static str>,
+    /// Only older connections are meant.
+    age_ms: Option<u64>,
     skips_caller: bool,
 }
 
@@ -280,6 +283,12 @@ impl Filter {
                 [option, addr] if is(option, "laddr") => filter.local = Some(addr.clone()),
                 [option, kind] if is(option, "type") => filter.kind = Some(kind_named(kind)?),
                 [option, user] if is(option, "user") => filter.user = Some(user.clone()),
+                [option, seconds] if is(option, "maxage") => {
+                    let wrong = Reply::fixed_error("ERR maxage is not an integer or out of range");
+                    let seconds = u64::try_from(integer(seconds).or(Err(wrong))?).ok().filter(|&it| it > 0);
+                    let seconds = seconds.ok_or(Reply::fixed_error("ERR maxage should be greater than 0"))?;
+                    filter.age_ms = Some(seconds.saturating_mul(1000));
+                }
                 [option, skips] if is(option, "skipme") && (is(skips, "yes") || is(skips, "no")) => {
                     filter.skips_caller = is(skips, "yes");
                 }
@@ -289,8 +298,9 @@ impl Filter {
         Ok(filter)
     }
 
-    fn admits(&self, session: &Session) -> bool {
+    fn admits(&self, session: &Session, now: Instant) -> bool {
         self.kind.is_none_or(|kind| kind == kind_of(session))
+            && self.age_ms.is_none_or(|ms| now.micros_since(session.opened) / 1000 >= ms)
             && self.id.is_none_or(|id| id == session.id)
             && self.user.as_ref().is_none_or(|user| user == session.user())
             && self.peer.as_ref().is_none_or(|addr| *addr == session.peer.to_string())

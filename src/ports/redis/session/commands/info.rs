@@ -220,11 +220,14 @@ fn stats(cx: &Context<'_>, totals: &Totals) -> Lines {
 }
 
 /// There is no line for each replica, because clients would send their reads there and expect the role `slave`.
+/// Clients pass `connected_slaves` to WAIT, so it counts only the replicas that every acknowledged write has.
 fn replication(cx: &Context<'_>) -> Lines {
     let (up, copies) = fewest_copies(cx).unwrap_or((0, 0));
     let cluster = cx.host.table().map_or(0, |table| table.cluster_id.0);
+    let write_quorum =
+        cx.host.table().map_or(1, |table| table.write_quorum_of(cx.session.choices.database.keyspace()));
     [
-        vec![line("role", "master"), line("connected_slaves", up.saturating_sub(1))],
+        vec![line("role", "master"), line("connected_slaves", up.min(write_quorum.into()).saturating_sub(1))],
         vec![
             line("gtstore_copies", copies),
             line("gtstore_copies_up", up),

@@ -241,7 +241,8 @@ impl<'a> Attempt<'a> {
                 Rc::new(Interpreter::new(env.base.options.script_clock, level).within(budget));
         }
         let scripts = env.base.options.runs_scripts.then(|| Rc::clone(&self.leader.scripts));
-        let keyspace = env.table().and_then(|table| table.keyspaces.get(&scope.keyspace()));
+        let table = env.table().cloned();
+        let keyspace = table.as_ref().and_then(|table| table.keyspaces.get(&scope.keyspace()));
         let write_quorum = keyspace.map_or(1, |keyspace| keyspace.settings.w);
         let fetch = |source: &mut Source<'_>, key: &Key| {
             let mut attempt = Attempt {
@@ -288,6 +289,7 @@ impl<'a> Attempt<'a> {
                             source.env.base.listeners.may_hear(source.env.base.view.epoch(), message)
                         },
                         write_quorum,
+                        keyspace: keyspace.map_or("", |keyspace| &keyspace.name),
                     },
                 )
             },
