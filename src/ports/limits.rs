@@ -240,6 +240,9 @@ pub(crate) const REDIS_SHARED_WORKS_MAX: usize = 32;
 pub(crate) const REDIS_SHARED_STEPS: usize = 4_000_000;
 /// The most keys of a WATCH that is answered from its leader's memory. Each may cost a copy of 64 KiB.
 pub(crate) const REDIS_OWN_MARKS_MAX: usize = 64;
+/// How often the watch of an absent key is renewed, in milliseconds. Its mark lasts for eight seconds, so two renewals
+/// in a row may fail.
+pub(crate) const REDIS_WATCH_RENEWAL_MS: u64 = 2500;
 /// The most values that one Redis command reads concurrently.
 pub(crate) const REDIS_FETCHES_MAX: usize = 64;
 /// Most bytes of values that a command combines. Decoded, a collection may take twelve times its bytes.

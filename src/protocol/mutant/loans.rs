@@ -1,7 +1,7 @@
 //! The bugs that can be planted in the loans of popped elements.
 
 macro_rules! with_loan_bugs {
-    ($($earlier:tt)*) => { with_feature_bugs! {
+    ($($earlier:tt)*) => { with_redis_bugs! {
         $($earlier)*
         /// A pop leaves no loan, so its element is lost with the client's node.
         PopWithoutLoan,

@@ -25,6 +25,8 @@ macro_rules! mutants {
 #[macro_use]
 mod features;
 #[macro_use]
+mod redis;
+#[macro_use]
 mod loans;
 #[macro_use]
 mod strong;

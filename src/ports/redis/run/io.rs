@@ -15,6 +15,7 @@ use gtstore_values::scripts::{Digest, Script};
 use gtstore_values::single_key::{Mark, take_reply};
 use gtstore_values::timing::Spent;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 /// How many numbered databases there are.
 pub const DATABASES: u64 = gtstore_protocol::limits::REDIS_DATABASES as u64;
@@ -146,6 +147,8 @@ pub struct Watched {
     /// The key.
     pub key: Bytes,
     pub(super) mark: Mark,
+    /// For an absent key: the number of its mark, which [renewals](super::renewal) raise.
+    pub(super) renewed: Option<Arc<AtomicU64>>,
     /// The keyspace that had the database's name at WATCH. The key's recorded version means nothing in another
     /// keyspace.
     pub(super) keyspace: Option<KeyspaceId>,

@@ -8,7 +8,7 @@
 //!
 //! The sessions submit *jobs*. Most jobs are commands on keys, and join a batch as a *run*. Any other job becomes a
 //! *task*: a state machine that names its next requests and is given their answers. A task that cannot do its job hands
-//! it to another kind, with `Next::Become`. There are 17 kinds, and these eleven hand jobs over or receive them:
+//! it to another kind, with `Next::Become`. There are 18 kinds, and these eleven hand jobs over or receive them:
 //!
 //! ```text
 //! MULTI; a blocked read of streams ------------------> Direct <--one key, or the first key exists-- Pop
@@ -51,9 +51,9 @@
 //! a run has one database. `Pop` makes one attempt at a blocking pop, and first tries a run itself. After READONLY, a
 //! GET begins as `Plain`, and another read as `Eventual`.
 //!
-//! The other six kinds never change: `Look` (whether a blocked pop could go on), `WatchKeys` (WATCH), `Wait` (WAIT),
-//! `Failover`, `Scripts` (the stored texts) and `Listing` (SCAN, KEYS, FLUSHDB and the like). `Across` and `Listed` run
-//! a `Listing` inside themselves for a script that lists keys.
+//! The other seven kinds never change: `Look` (whether a blocked pop could go on), `WatchKeys` (WATCH), `Renewal`,
+//! `Wait` (WAIT), `Failover`, `Scripts` (the stored texts) and `Listing` (SCAN, KEYS, FLUSHDB and the like). `Across`
+//! and `Listed` run a `Listing` inside themselves for a script that lists keys.
 //!
 //! # Files
 //!
@@ -79,6 +79,7 @@
 //! | `pop`, `look`, `shift` | an attempt at a blocking pop; whether an attempt is worthwhile; LMOVE |
 //! | `streams` | XREADGROUP on streams of several groups |
 //! | `watch` | WATCH and WAIT |
+//! | `renewal` | renewing the watches of absent keys |
 //! | `failover` | SENTINEL FAILOVER |
 //! | `listing` | SCAN, KEYS, DBSIZE, RANDOMKEY and FLUSHDB |
 //! | `eventual` | commands in eventual keyspaces |
@@ -111,6 +112,7 @@ mod multi;
 mod plain;
 mod pop;
 mod queues;
+mod renewal;
 mod rerun;
 mod scatters;
 mod scripts;
@@ -161,6 +163,7 @@ use look::Look;
 use plain::Plain;
 use pop::Pop;
 use queues::KeyQueues;
+use renewal::Renewals;
 use scripts::Scripts;
 use slab::Slab;
 use std::cell::Cell;
@@ -175,6 +178,7 @@ pub struct Runner {
     flights: Flights,
     batches: Batches,
     key_queues: KeyQueues,
+    renewals: Renewals,
     tasks: Slab<Running>,
     /// Tasks whose next step is due.
     ready: VecDeque<usize>,
@@ -236,6 +240,7 @@ impl Runner {
             flights: Flights::new(options),
             batches: Batches::default(),
             key_queues: KeyQueues::default(),
+            renewals: Renewals::default(),
             tasks: Slab::new(),
             ready: VecDeque::new(),
             paused: BTreeSet::new(),
@@ -300,6 +305,7 @@ impl Runner {
             self.paused.pop_first();
             self.ready.push_back(id);
         }
+        self.renew_watches(local.now.mono);
         loop {
             if self.may_resume() {
                 self.resume();
@@ -388,6 +394,7 @@ impl Runner {
             self.paused.first().map(|&(until, _)| until),
             self.flights.deadline(),
             self.batches.deadline(),
+            self.renewals.deadline(),
         ])
     }
 
@@ -498,7 +505,10 @@ impl Runner {
                 running.task = task;
                 self.ready.push_front(id);
             }
-            Ok(Next::Watched(watched)) => self.end(id, Outcome::Watched(watched)),
+            Ok(Next::Watched(mut watched)) => {
+                self.renewals.add(&mut watched, local);
+                self.end(id, Outcome::Watched(watched));
+            }
             Ok(Next::Last(reply)) => self.end(id, Outcome::Last(Box::new(Outcome::Reply(reply)))),
             Ok(Next::Done(reply)) | Err(reply) => self.end(id, Outcome::Reply(reply)),
         }

@@ -39,6 +39,7 @@ impl WatchKeys {
             database: self.database.clone(),
             key: Key::copy_from_slice(key),
             mark,
+            renewed: None,
             keyspace: self.keyspace,
         }
     }

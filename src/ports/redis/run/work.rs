@@ -97,8 +97,8 @@ impl Work {
     /// The version and expiry of each watched key. If a key was watched several times, the first WATCH counts.
     pub(super) fn guards(&self) -> BTreeMap<Name, Mark> {
         let mut guards = BTreeMap::new();
-        for Watched { database, key, mark, .. } in &self.watched {
-            guards.entry(Name::new(database, key)).or_insert(*mark);
+        for watched in &self.watched {
+            guards.entry(Name::new(&watched.database, &watched.key)).or_insert(watched.guard());
         }
         guards
     }

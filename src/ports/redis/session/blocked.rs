@@ -5,8 +5,9 @@
 //!                             ^------- a poll ------'  ^-------nothing--------'
 //! ```
 //! A key's leader keeps the queue of its waiters, and a *look* is a read that checks for elements. A
-//! client whose last command had to wait begins with the look, since a try that finds nothing is a write. The session
-//! starts nothing else meanwhile. Each step is a job of its own, so that none begins for a client that is gone.
+//! client whose last command had to wait begins with the look, since a try that finds nothing is a write. An XREADGROUP
+//! always tries, because that write notes when its consumer was seen. The session starts nothing else meanwhile. Each
+//! step is a job of its own, so that none begins for a client that is gone.
 
 use super::access;
 use super::loans;
@@ -31,7 +32,7 @@ use gtstore_protocol::types::{Instant, KeyspaceId};
 use gtstore_protocol::wire::peer::{Awaited, WaitNote, WaitState};
 use gtstore_values::call::Call;
 use gtstore_values::reply::{Fate, Reply};
-use gtstore_values::table::Flags;
+use gtstore_values::table::{Flags, Keys};
 use gtstore_values::timing::Spent;
 use smallvec::SmallVec;
 
@@ -171,6 +172,7 @@ pub(super) fn begin(cx: &mut Context<'_>, call: Call, timeout_ms: u64) {
     let (now, id) = (cx.now.mono, cx.shared.waiters.new_id());
     let step = match call.anchor() {
         Some(_) => Step::Anchor,
+        None if is_consumer(&call) && !cx.host.is_planted(Mutant::LookForConsumer) => Step::Try,
         None if cx.session.expects_wait && !cx.session.has_hung_up => Step::Look,
         None => Step::Try,
     };
@@ -196,6 +198,11 @@ pub(super) fn begin(cx: &mut Context<'_>, call: Call, timeout_ms: u64) {
     if !(step == Step::Look && delay_look(cx)) {
         start(cx);
     }
+}
+
+/// Whether a command is an XREADGROUP, which has an effect even if it finds nothing.
+fn is_consumer(call: &Call) -> bool {
+    call.spec.keys == Keys::Streams && call.spec.flags.has(Flags::WRITE)
 }
 
 /// Delays the first read of the keys, because on a busy queue the wakeup comes so soon that no read is needed. Returns
@@ -308,7 +315,8 @@ pub(super) fn land(cx: &mut Context<'_>, reply: Reply) -> Option<Reply> {
             }
         }
         step if may_pass && now < blocked.until => {
-            blocked.plan(if step == Step::Try { Step::Look } else { step }, now.after_ms(REDIS_POP_PAUSE_MS));
+            let next = if step == Step::Try && !is_consumer(&blocked.call) { Step::Look } else { step };
+            blocked.plan(next, now.after_ms(REDIS_POP_PAUSE_MS));
         }
         Step::Anchor if let Some(call) = blocked.call.anchored(&reply) => {
             blocked.call = call;

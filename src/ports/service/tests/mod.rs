@@ -1,6 +1,7 @@
 //! Real nodes with their ports and clients, on a virtual clock. These tests keep the promises that depend on timing,
 //! which tests with processes cannot keep on a busy machine.
 
+mod atomic;
 mod batches;
 mod costs;
 mod cuts;
