@@ -50,17 +50,21 @@ impl Lifetime {
             let number = text.parse::<f64>().ok().filter(|number| number.is_finite())?;
             Some(((number * ms).round() as u64).max(u64::from(number > 0.0)))
         };
+        // Tools such as pandas add a point to the numbers of a column that has empty cells. An exponent is not read,
+        // because a spreadsheet that writes one has dropped digits.
+        let (digits, fraction) = text.split_once('.').unwrap_or((&text, ""));
+        let whole = digits.parse::<u64>().ok().filter(|_| fraction.bytes().all(|byte| byte.is_ascii_digit()));
         let (ms, what, lifetime): (_, _, fn(u64) -> Self) = match unit {
             Unit::UnixMs => {
-                return match text.parse() {
-                    Ok(ms) if LIKELY_SECONDS.contains(&ms) => Err(wrong(
+                return match whole {
+                    Some(ms) if LIKELY_SECONDS.contains(&ms) => Err(wrong(
                         "in milliseconds, but seems to be in seconds: multiply it by 1000, or call it \"expireat\"",
                     )),
-                    Ok(ms) => Ok(Some(Lifetime::Until(WallMs(ms)))),
-                    Err(_) => Err(wrong("a time in milliseconds since 1970")),
+                    Some(ms) => Ok(Some(Lifetime::Until(WallMs(ms)))),
+                    None => Err(wrong("a time in milliseconds since 1970")),
                 };
             }
-            Unit::UnixSeconds if text.parse::<u64>().is_ok_and(|time| LIKELY_MS.contains(&time)) => {
+            Unit::UnixSeconds if whole.is_some_and(|time| LIKELY_MS.contains(&time)) => {
                 return Err(wrong("in seconds, but seems to be in milliseconds: divide it by 1000"));
             }
             Unit::UnixSeconds => {

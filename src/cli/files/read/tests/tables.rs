@@ -143,6 +143,13 @@ fn only_the_apostrophes_that_an_export_has_added_are_removed() {
 }
 
 #[test]
+fn an_expiry_may_have_a_point_as_pandas_writes_it() {
+    let told = piped("key,value,expires_ms\na,1,\nb,2,4102444800000.0\n");
+    let later = Lifetime::Until(gtstore_protocol::types::WallMs(4_102_444_800_000));
+    assert_eq!(told.is("a=1|b=2").lifetimes(), [None, Some(later)]);
+}
+
+#[test]
 fn rows_with_an_empty_value_are_counted() {
     let text = "id,name,sum\n1,Ann,3\nTotal,,3\nMean,,3\n";
     chosen("-", text, &fields("id", "name"))
