@@ -13,7 +13,10 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         file
     };
     let mut seeds = vec![snapshot(b"VALKEY080", 22, &[b"\x01\x01f\x01v", TIME].concat())];
-    seeds.extend(values().into_iter().map(|(number, value)| snapshot(b"REDIS0014", number, &value)));
+    seeds.push(snapshot(b"VALKEY081", 23, b"\x01\x01p\x01\x01f\x01v"));
+    // A template with the id 1 and one field follows the header.
+    let header = b"REDIS0017\xf2\x01\x01\x01f";
+    seeds.extend(values().into_iter().map(|(number, value)| snapshot(header, number, &value)));
     seeds
 }
 
@@ -26,7 +29,7 @@ pub(crate) fn values() -> Vec<(u8, Vec<u8>)> {
     let stream = [b"\x01\x10", id, &entries, b"\x02\x01\x01"].concat();
     let pending = [b"\x01", id, time, b"\x01\x01\x01c", time].concat();
     let group = [b"\0\0\0\0\x02\x01\x01g\0\0\0", &pending[..], time, b"\x01", id].concat();
-    let values: [(&[u8], &[&[u8]]); 18] = [
+    let values: [(&[u8], &[&[u8]]); 25] = [
         (&[0], &[b"\xc3\x04\x04\0a\x20\0"]),
         (&[1, 2], &[b"\x02\x01x\xc0\xff"]),
         (&[3, 4], &[b"\x01\x01m\x031.5"]),
@@ -45,6 +48,13 @@ pub(crate) fn values() -> Vec<(u8, Vec<u8>)> {
         (&[25], &[time, &listpack]),
         (&[27], &[&stream, &group, b"\0\0\0\x01\x01p\x01\x01i\0\0\0\0"]),
         (&[28], &[b"\x01\0\x05\x03\x01x"]),
+        (&[29], &[b"\x01\x01\x01f", &numbers(&[1, 2])]),
+        (&[30], &[&numbers(&[1, 2])]),
+        (&[31], &[b"\0", &numbers(&[1]), b"\x01v"]),
+        (&[32], &[b"\x01\x01v"]),
+        (&[33], &[b"\x01\x1e\x01\0\0\0\0\0\0\0\0\0\0\0:0\0\0\x01\0\0\0\0\0\0\0\x10\0\0\0\x07\0"]),
+        (&[34], &[time, &numbers(&[1, 0])]),
+        (&[35], &[time, b"\x01\x01\x01m"]),
     ];
     let each =
         |(numbers, value): (&[u8], &[&[u8]])| Vec::from_iter(numbers.iter().map(|&it| (it, value.concat())));

@@ -14,7 +14,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
 
 pub(crate) fn check(input: &[u8]) {
     // The newest versions of Redis and of Valkey.
-    for version in [14, 82] {
+    for version in [17, 81] {
         let mut view = View::new(1, 0, VALUE_BYTES_MAX);
         if restore(&mut view, "one", seal(input, version).into()) != Reply::OK {
             assert_eq!(view.take_changes().count(), 0, "a refused payload changes nothing");

@@ -1,4 +1,5 @@
 //! Compresses and decompresses gzip and zstd. Import detects them by a file's first bytes, and export by its name.
+//! Import also reads the snapshots that Valkey has compressed with LZ4 or zstd.
 
 use super::record::refusal;
 use crate::limits::{IMPORT_GAP_BYTES_MAX, IMPORT_ZSTD_WINDOW_BYTES_MAX};
@@ -13,19 +14,22 @@ use std::ops::RangeInclusive;
 
 /// Bytes that go into one frame of zstd. The encoder takes a frame's input all at once.
 const FRAME_BYTES: usize = 1 << 20;
-/// The magic numbers that a compressed file begins with. The last stands for the 16 numbers of skippable frames (RFC
-/// 8878, section 3.1.2), one of which `pzstd` writes first.
-const MAGIC: [Magic; 3] = [
-    Magic { first: 0x1f..=0x1f, rest: b"\x8b", compression: Compression::Gzip },
-    Magic { first: 0x28..=0x28, rest: b"\xb5\x2f\xfd", compression: Compression::Zstd },
-    Magic { first: 0x50..=0x5f, rest: b"\x2a\x4d\x18", compression: Compression::Zstd },
+/// The magic numbers that a compressed file begins with.
+const MAGIC: [Magic; 5] = [
+    Magic { first: 0x1f..=0x1f, rest: b"\x8b", codec: Codec::Gzip },
+    Magic { first: 0x28..=0x28, rest: b"\xb5\x2f\xfd", codec: Codec::Zstd },
+    // The 16 numbers of skippable frames (RFC 8878, section 3.1.2), one of which `pzstd` writes first.
+    Magic { first: 0x50..=0x5f, rest: b"\x2a\x4d\x18", codec: Codec::Zstd },
+    // Valkey's envelope: "VCS", its version, the codec, a zero, and 1 for a snapshot. The codec's frame follows it.
+    Magic { first: b'V'..=b'V', rest: b"CS\x01\x01\0\x01", codec: Codec::ValkeyLz4 },
+    Magic { first: b'V'..=b'V', rest: b"CS\x01\x02\0\x01", codec: Codec::ValkeyZstd },
 ];
 
 /// Magic numbers that differ only in their first byte.
 struct Magic {
     first: RangeInclusive<u8>,
     rest: &'static [u8],
-    compression: Compression,
+    codec: Codec,
 }
 
 impl Magic {
@@ -37,6 +41,16 @@ impl Magic {
     }
 }
 
+/// How an imported file is compressed, according to its first bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Codec {
+    Gzip,
+    Zstd,
+    ValkeyLz4,
+    ValkeyZstd,
+}
+
+/// How a file is compressed, according to its name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Compression {
     Gzip,
@@ -53,11 +67,14 @@ impl Compression {
             _ => (name, None),
         }
     }
+}
 
+impl Codec {
     pub(super) fn name(self) -> &'static str {
         match self {
-            Compression::Gzip => "gzip",
-            Compression::Zstd => "zstd",
+            Codec::Gzip => "gzip",
+            Codec::Zstd | Codec::ValkeyZstd => "zstd",
+            Codec::ValkeyLz4 => "LZ4",
         }
     }
 
@@ -73,7 +90,7 @@ impl Compression {
 /// Waits for the first bytes of `input`, and decompresses the input if they are a known magic number.
 pub(super) fn unpack(
     mut input: impl Read + Send + 'static,
-) -> io::Result<(Box<dyn Read + Send>, Option<Compression>)> {
+) -> io::Result<(Box<dyn Read + Send>, Option<Codec>)> {
     let mut start = Vec::new();
     while MAGIC.iter().any(|magic| start.len() <= magic.rest.len() && magic.begins_with(&start)) {
         // A terminal reports end of input only once, so it must not be read again.
@@ -81,14 +98,32 @@ pub(super) fn unpack(
             return Ok((Box::new(io::Cursor::new(start)), None));
         }
     }
-    let compression = MAGIC.iter().find(|magic| magic.begins_with(&start)).map(|magic| magic.compression);
-    let input = io::Cursor::new(start).chain(input);
-    let unpacked: Box<dyn Read + Send> = match compression {
-        None => Box::new(input),
-        Some(Compression::Gzip) => Box::new(Members(Some(GzDecoder::new(BufReader::new(input))))),
-        Some(Compression::Zstd) => Box::new(Frames::new(input)),
+    let codec = MAGIC.iter().find(|magic| magic.begins_with(&start)).map(|magic| magic.codec);
+    let start = io::Cursor::new(start);
+    let unpacked: Box<dyn Read + Send> = match codec {
+        None => Box::new(start.chain(input)),
+        Some(Codec::Gzip) => Box::new(Members(Some(GzDecoder::new(BufReader::new(start.chain(input)))))),
+        Some(Codec::Zstd) => Box::new(Frames::new(start.chain(input))),
+        Some(Codec::ValkeyLz4) => {
+            Box::new(Lz4Frames(lz4_flex::frame::FrameDecoder::new(BufReader::new(input))))
+        }
+        Some(Codec::ValkeyZstd) => Box::new(Frames::new(input)),
     };
-    Ok((unpacked, compression))
+    Ok((unpacked, codec))
+}
+
+/// Decodes LZ4 to the end of the input. The decoder alone would stop after one frame, and hide what follows it.
+struct Lz4Frames<R: Read>(lz4_flex::frame::FrameDecoder<BufReader<R>>);
+
+impl<R: Read> Read for Lz4Frames<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let bytes = self.0.read(buffer)?;
+            if bytes > 0 || buffer.is_empty() || self.0.get_mut().fill_buf()?.is_empty() {
+                return Ok(bytes);
+            }
+        }
+    }
 }
 
 /// Decodes all members of a gzip stream; `None` after the last. Unlike `MultiGzDecoder`, and like `gzip`, it accepts

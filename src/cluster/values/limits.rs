@@ -98,6 +98,8 @@ pub const STREAM_NAME_BYTES_MAX: usize = 1024;
 /// Largest listpack or ziplist of a snapshot or a payload in bytes. Each is held in memory whole. Redis normally keeps
 /// them to a few KiB.
 pub(crate) const RDB_PACKED_BYTES_MAX: usize = 4 * LARGE_VALUE_BYTES_HIGH;
+/// Most bytes of memory for the templates of a snapshot's hashes, which are held until its end.
+pub(crate) const RDB_TEMPLATES_BYTES_MAX: usize = 256 << 20;
 /// Most bytes of memory for the decoded value of a RESTORE. A compressed payload may grow a hundredfold.
 pub(crate) const RESTORED_BYTES_MAX: usize = gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
 /// The highest COUNT that has an effect in HSCAN, SSCAN and ZSCAN.

@@ -31,6 +31,8 @@ pub struct StepLimits {
     has_fitted_pages: bool,
     /// Whether all servers can read a loan whose token has been given back.
     knows_tokens: bool,
+    /// Whether all servers restore the payloads of Redis 8.10 and later.
+    knows_recent_payloads: bool,
     /// The most memory that the step takes, in bytes.
     memory_bytes: usize,
 }
@@ -44,6 +46,7 @@ impl StepLimits {
         has_cheap_searches: true,
         has_fitted_pages: true,
         knows_tokens: true,
+        knows_recent_payloads: true,
         memory_bytes: usize::MAX,
     };
 
@@ -51,8 +54,13 @@ impl StepLimits {
     #[must_use]
     pub fn short(level: Level) -> Self {
         let (is_twelve, knows_tokens) = (level >= Level::TWELVE, level >= Level::THIRTEEN);
-        let short =
-            Self { has_cheap_searches: is_twelve, has_fitted_pages: is_twelve, knows_tokens, ..Self::SHORT };
+        let short = Self {
+            has_cheap_searches: is_twelve,
+            has_fitted_pages: is_twelve,
+            knows_tokens,
+            knows_recent_payloads: level >= Level::THIRTEEN,
+            ..Self::SHORT
+        };
         if level >= Level::ELEVEN {
             Self { page_bytes_max: LARGE_VALUE_BYTES_HIGH + BESIDE_VALUE_BYTES, ..short }
         } else {
@@ -134,6 +142,10 @@ impl StepLimits {
 
     pub(crate) fn has_fitted_pages(self) -> bool {
         self.has_fitted_pages
+    }
+
+    pub(crate) fn knows_recent_payloads(self) -> bool {
+        self.knows_recent_payloads
     }
 
     pub(crate) fn knows_tokens(self) -> bool {

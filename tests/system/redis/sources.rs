@@ -52,8 +52,8 @@ fn a_redis_without_psync_is_scanned_with_dump_or_without() {
     }
 }
 
-/// Passes connections on to a Redis, and renames what in its INFO would show writes. Returns the URL.
-fn without_counters(redis: &Redis) -> String {
+/// Passes connections on to a Redis, and lets `edit` change each line that it sends. Returns the URL.
+fn behind_proxy(redis: &Redis, edit: fn(&mut [u8])) -> String {
     let (listener, addr) = (TcpListener::bind("127.0.0.1:0").unwrap(), redis.port.addr());
     let url = format!("redis://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
@@ -64,10 +64,10 @@ fn without_counters(redis: &Redis) -> String {
             std::thread::spawn(move || std::io::copy(&mut requests, &mut server));
             std::thread::spawn(move || {
                 let mut line = Vec::new();
-                while replies.read_until(b'\n', &mut line)? > 0 {
-                    if line.starts_with(b"# Commandstats") || line.starts_with(b"rdb_changes") {
-                        line[2] = b'X';
-                    }
+                // A snapshot does not end with a line end, so only what has arrived is taken.
+                while replies.fill_buf()?.read_until(b'\n', &mut line)? > 0 {
+                    replies.consume(line.len());
+                    edit(&mut line);
                     client.write_all(&std::mem::take(&mut line))?;
                 }
                 std::io::Result::Ok(())
@@ -75,6 +75,80 @@ fn without_counters(redis: &Redis) -> String {
         }
     });
     url
+}
+
+/// Renames what in INFO would show writes.
+fn without_counters(redis: &Redis) -> String {
+    behind_proxy(redis, |line| {
+        if line.starts_with(b"# Commandstats") || line.starts_with(b"rdb_changes") {
+            line[2] = b'X';
+        }
+    })
+}
+
+#[test]
+fn a_source_whose_snapshot_is_too_new_is_scanned() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    write(&mut redis.client(), "SET k v");
+    let url = behind_proxy(&redis, |line| {
+        if line.starts_with(b"REDIS00") || line.starts_with(b"VALKEY0") {
+            line[7..9].copy_from_slice(b"99");
+        }
+    });
+    let mut cluster = Cluster::new(1, 1);
+    let (code, said) = run(&cluster, &["import", &url]);
+    assert!(said.contains("snapshots is not supported), so it is copied by SCAN"), "{said}");
+    says((code, said), 0, "imported 1 value");
+    assert_eq!(Client::of(&mut cluster.nodes[0]).ask("GET k"), "\"v\"");
+    says(run(&cluster, &["import", &url, "--follow", "--flush"]), 1, "without --follow");
+}
+
+#[test]
+fn an_unreadable_key_is_named_and_the_others_are_copied() {
+    let Some(redis) = hosted(&[]) else { return };
+    let (mut cluster, mut theirs) = (Cluster::new(1, 1), redis.client());
+    (0..30).for_each(|at| write(&mut theirs, &format!("SET user:{at} v")));
+    write(&mut theirs, "SET secret v|ACL SETUSER default resetkeys ~user:*");
+    let (code, said) = run(&cluster, &["import", &redis.url()]);
+    assert!(said.contains("\"secret\" in database 0 be read: it answers: NOPERM"), "{said}");
+    says((code, said), 2, "imported 30 values, 1 failed");
+    write(&mut theirs, "ACL SETUSER default resetkeys");
+    says(run(&cluster, &["import", &redis.url(), "--flush"]), 1, "none of the source's keys can be read");
+    assert_eq!(Client::of(&mut cluster.nodes[0]).ask("DBSIZE"), "30");
+}
+
+#[test]
+fn functions_are_not_left_out_with_success() {
+    let (Some(plain), Some(hosted)) = (Redis::start(&[]), hosted(&[])) else { return };
+    let cluster = Cluster::new(1, 1);
+    let mut import = plain.followed_by(&cluster);
+    for (redis, name) in [(&plain, "library of functions \"shop\""), (&hosted, "each library of functions")] {
+        let code = "#!lua name=shop\nredis.register_function('f', function() end)";
+        redis.client().call(&["FUNCTION", "LOAD", code]).unwrap();
+        says(run(&cluster, &["import", &redis.url()]), 2, name);
+    }
+    import.signal("INT");
+    assert_eq!(import.wait().code(), Some(2));
+    import.logged.after("FUNCTION");
+}
+
+#[test]
+fn a_set_whose_members_expire_is_named_however_it_is_read() {
+    let cluster = Cluster::new(1, 1);
+    for redis in [Redis::start(&[]), hosted(&[]), hosted(&["DUMP"])] {
+        let Some(redis) = redis else { return };
+        write(&mut redis.client(), "SADD online ann bob|SADD known ann");
+        // Only Redis 8.12 and later have such sets.
+        if redis.client().ask("SEXPIRE online 1000 MEMBERS 1 ann") != "[1]" {
+            return;
+        }
+        says(
+            run(&cluster, &["import", &redis.url()]),
+            2,
+            "\"online\" in database 0 does not fit: it is a set whose",
+        );
+        says(run(&cluster, &["import", &redis.url(), "--skip-unfit"]), 2, "imported 1 value, 1 failed");
+    }
 }
 
 #[test]

@@ -10,7 +10,7 @@ impl Element {
     pub(in crate::files) fn of_part(part: Part) -> Option<Self> {
         let word = |number: &dyn ToString| Bytes::from(number.to_string());
         let words = match part {
-            Part::TooLarge => return None,
+            Part::TooLarge | Part::ExpiringMember => return None,
             Part::Plain(name) => return Some(Self { name: name.into(), value: None, expiry: None }),
             Part::Field { name, value, expiry_ms } => {
                 return Some(Self {

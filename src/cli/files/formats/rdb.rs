@@ -1,7 +1,7 @@
 //! Redis' and Valkey's snapshots (`dump.rdb`), read into records and written from them. The format itself belongs to
 //! [`gtstore_values::rdb`].
 //!
-//! Keys of modules and arrays fail one by one. An unknown type refuses the whole file.
+//! Keys that no kind here can hold fail one by one. An unknown type refuses the whole file.
 
 use super::input::Input;
 use crate::files::collection::{Element, Kind, Slice, commands};
@@ -14,10 +14,10 @@ use gtstore_protocol::text::quoted;
 use gtstore_protocol::types::WallMs;
 use gtstore_values::commands::Kind as StoredKind;
 use gtstore_values::rdb::snapshot::{Item, Key, Snapshot, SnapshotWriter};
-use gtstore_values::rdb::{Encoder, Part, Server, Type};
+use gtstore_values::rdb::{EXPIRING_SET, Encoder, Part, Server, Type};
 use std::io::{self, ErrorKind};
 
-const WAY_OUT: &str = "load it into its server, and import what redis-dump writes";
+const WAY_OUT: &str = "load it into its server, and use 'gtstore import redis://HOST'";
 const FIELD_EXPIRED: &str = "a field of a hash had expired, and was left out";
 
 /// The snapshot of an export. It holds one collection at a time in memory.
@@ -35,10 +35,7 @@ pub(super) fn read(input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
         _ => error,
     })?;
     if !input.peek()?.is_empty() {
-        return Err(refusal(
-            "commands follow the snapshot, as in an append-only file; load it into its server, and use 'gtstore import \
-             redis://HOST'",
-        ));
+        return Err(refusal(format!("commands follow the snapshot, as in an append-only file; {WAY_OUT}")));
     }
     Ok(())
 }
@@ -64,17 +61,19 @@ fn read_keys(input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
     while let Some(item) = snapshot.next_item()? {
         match item {
             Item::Key(key) => read_key(&mut snapshot, &key, sink)?,
-            Item::Library => {
-                sink.note("a library of functions was left out, since functions are not supported");
+            Item::Library(name) => {
+                sink.leave_out(&format!(
+                    "the library {name} was left out, since functions are not supported"
+                ));
+            }
+            Item::LeftOut(what) => {
+                sink.leave_out(&format!("{what} was left out, since GTStore cannot hold it"))
             }
             Item::SlotImport => {
                 sink.note("the server was taking over slots, and had only some of their keys");
             }
             Item::Fact { .. } => {}
         }
-    }
-    if snapshot.has_module_data() {
-        sink.note("what modules kept beside the keys was left out, since modules are not supported");
     }
     Ok(())
 }
@@ -84,10 +83,9 @@ fn read_key(snapshot: &mut Snapshot<'_>, key: &Key, sink: &mut Sink<'_>) -> io::
     sink.select(Some(key.database));
     let (place, name) = (sink.next_place(), &key.name[..]);
     let lifetime = key.expiry_ms.map(|ms| Lifetime::Until(WallMs(ms)));
+    let foreign = |what| format!("{} is {what}, which GTStore cannot hold", quoted(name));
     let kind = match key.value_type {
-        Type::Foreign(what) => {
-            return sink.at(place, Err(format!("{} is {what}, not a string", quoted(name))));
-        }
+        Type::Foreign(what) => return sink.at(place, Err(foreign(what))),
         Type::Known(kind) => Kind::of(kind),
     };
     let Some(kind) = kind else {
@@ -99,16 +97,19 @@ fn read_key(snapshot: &mut Snapshot<'_>, key: &Key, sink: &mut Sink<'_>) -> io::
     // The slicer is dropped once the key has failed.
     let mut slicer = Some(Slicer::new(name.to_vec(), kind, 0, lifetime));
     let fits = |element: &Element| element.bytes() <= LARGE_COMMAND_BYTES_MAX;
-    snapshot.read_value(&mut |part| match Element::of_part(part).filter(fits) {
-        None => slicer.take().map_or(Ok(()), |_| sink.at(place, Err(element_too_large(name)))),
-        Some(element) if element.expiry.is_some_and(|expiry| expiry <= clock::wall()) => {
-            sink.note(FIELD_EXPIRED);
-            Ok(())
-        }
-        Some(element) => {
-            slicer.as_mut().and_then(|it| it.add(element)).map_or(Ok(()), |full| sink.at(place, Ok(full)))
-        }
-    })?;
+    snapshot.read_value(
+        &mut |part| match (part == Part::ExpiringMember, Element::of_part(part).filter(fits)) {
+            (true, _) => slicer.take().map_or(Ok(()), |_| sink.at(place, Err(foreign(EXPIRING_SET)))),
+            (_, None) => slicer.take().map_or(Ok(()), |_| sink.at(place, Err(element_too_large(name)))),
+            (_, Some(element)) if element.expiry.is_some_and(|expiry| expiry <= clock::wall()) => {
+                sink.note(FIELD_EXPIRED);
+                Ok(())
+            }
+            (_, Some(element)) => {
+                slicer.as_mut().and_then(|it| it.add(element)).map_or(Ok(()), |full| sink.at(place, Ok(full)))
+            }
+        },
+    )?;
     let Some(slicer) = slicer else { return Ok(()) };
     // A collection without elements, such as a hash whose fields have all expired, is reported as expired.
     let over = slicer.is_empty().then_some(Lifetime::Until(WallMs(0)));

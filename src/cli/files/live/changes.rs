@@ -6,6 +6,7 @@
 use crate::files::collection::commands::Words;
 use bytes::Bytes;
 use gtstore_values::call::Call;
+use gtstore_values::rdb::{EVICTION_MARK, PRODUCER_IDS};
 use gtstore_values::table::{Class, Flags, Right};
 
 /// The single-key Redis commands that give the same result in the cluster as at the source, and so are replayed
@@ -39,6 +40,8 @@ pub(super) enum Change {
     Flush(Option<u64>),
     /// Two databases were swapped.
     Swap,
+    /// The source has gained something that the copy cannot hold. The text is a noun.
+    LeftOut(&'static str),
     /// A command of which not even the keys are known here.
     Foreign(Words),
 }
@@ -54,6 +57,9 @@ pub(super) fn changes_of(database: u64, words: Words) -> Vec<Change> {
         (b"flushdb", _) => Some(vec![Change::Flush(Some(database))]),
         (b"flushall", _) => Some(vec![Change::Flush(None)]),
         (b"swapdb", _) => Some(vec![Change::Swap]),
+        // Only replicas get these two, so the source would not name their keys.
+        (b"bitconvert", [key]) | (b"bitroarop", [_, key, ..]) => Some(vec![Change::Fetch(name(key))]),
+        (b"bless", [word, ..]) if is(word, "set") => Some(vec![Change::LeftOut(EVICTION_MARK)]),
         (b"move", [key, word]) => number(word).map(|database| {
             vec![run("DEL", name(key), &[]), Change::Fetch(Name { database, key: key.clone() })]
         }),
@@ -98,7 +104,13 @@ fn written(call: &Call, name: &dyn Fn(&Bytes) -> Name) -> Vec<Change> {
         ("lmove", [source, target, from, to]) if source != target => {
             shift(source, is(from, "left"), target, is(to, "left"))
         }
-        ("xadd", [key, rest @ ..]) => vec![run("XADD", name(key), &exact_stream_options(rest))],
+        ("xadd", [key, rest @ ..]) => {
+            let kept = exact_stream_options(rest);
+            let producers =
+                |words: &[Bytes]| words.iter().filter(|it| is(it, "idmp") || is(it, "idmpauto")).count();
+            let left_out = (producers(rest) > producers(&kept)).then_some(Change::LeftOut(PRODUCER_IDS));
+            [run("XADD", name(key), &kept)].into_iter().chain(left_out).collect()
+        }
         ("xtrim", [key, rest @ ..]) => vec![run("XTRIM", name(key), &exact_stream_options(rest))],
         (command, _) if REPEATED.split(' ').any(|repeated| repeated == command) => {
             Vec::from_iter(call.keys().next().map(|key| Change::Run(name(key), call.args.clone())))
@@ -166,6 +178,7 @@ mod tests {
             Change::Move { pop, push, .. } => format!("{} to {}", text(&pop), text(&push)),
             Change::Fetch(Name { database, key }) => format!("fetch {database}/{}", text(&[key])),
             Change::Foreign(_) => "foreign".to_owned(),
+            Change::LeftOut(_) => "left out".to_owned(),
             other => format!("{other:?}"),
         };
         let words = line.split(' ').map(|word| word.to_owned().into()).collect();
@@ -182,7 +195,9 @@ mod tests {
             ("SMOVE a b x", "SREM a x, SADD b x"),
             ("LMOVE a b LEFT RIGHT", "LPOP a to RPUSH b"),
             ("RPOPLPUSH a a", "RPOPLPUSH a a"),
-            ("XADD s MAXLEN = 1 LIMIT 10 IDMP p i 5-0 limit 1", "XADD s MAXLEN = 1 5-0 limit 1"),
+            ("XADD s MAXLEN = 1 LIMIT 10 IDMP p i 5-0 limit 1", "XADD s MAXLEN = 1 5-0 limit 1, left out"),
+            ("XADD s 5-0 idmp 1", "XADD s 5-0 idmp 1"),
+            ("BLESS SET a NO-EVICT", "left out"),
             ("XTRIM s MINID 7 LIMIT 500", "XTRIM s MINID 7"),
             ("xgroup create s g 0", "xgroup create s g 0"),
         ] {
@@ -200,6 +215,9 @@ mod tests {
             ("SORT a STORE b", "fetch 2/b"),
             ("COPY a db DB 3 REPLACE", "fetch 3/db"),
             ("MOVE a 5", "DEL a, fetch 5/a"),
+            ("BITCONVERT a", "fetch 2/a"),
+            ("BITROAROP AND c a b", "fetch 2/c"),
+            ("FUNCTION LOAD code", "foreign"),
             ("JSON.SET a $ 1", "foreign"),
         ] {
             assert_eq!(shown(sent), wanted);

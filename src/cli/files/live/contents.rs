@@ -6,9 +6,10 @@ use super::shards::Slots;
 use super::source::Dumped;
 use super::values::Read;
 use bytes::Bytes;
-use gtstore_values::rdb::Type;
 use gtstore_values::rdb::payload::Payload;
 use gtstore_values::rdb::snapshot::{Item, Key, Snapshot};
+use gtstore_values::rdb::{EXPIRING_SET, Type};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek};
 
@@ -16,6 +17,10 @@ use std::io::{self, BufRead, BufReader, Seek};
 pub(super) const STRAY: Type = Type::Foreign(
     "at a master that does not have its slot, which `redis-cli --cluster fix --cluster-search-multiple-owners` mends",
 );
+
+/// What a scanned key is, if its value was not read. Its record has this text in the place of a payload.
+pub(super) const UNKNOWN_TYPE: &str = "of a type that GTStore lacks, or can read only with DUMP";
+pub(super) const UNREADABLE: &str = "unreadable";
 
 pub(super) struct Contents {
     /// One for each master, in the order of the layout.
@@ -42,7 +47,7 @@ pub(super) enum Form {
 /// Takes an item. If that is a key, the second argument reads its value.
 pub(super) type Visit<'a> = &'a mut dyn FnMut(Item, Read<'_>) -> io::Result<()>;
 
-/// The bytes that keep a scanned key. An empty payload stands for a value that was not read.
+/// The bytes that keep a scanned key.
 pub(super) fn record(name: &Name, Dumped { payload, expiry_ms }: &Dumped) -> Vec<u8> {
     let (database, expiry) =
         (name.database.to_string(), expiry_ms.map(|ms| ms.to_string()).unwrap_or_default());
@@ -56,6 +61,10 @@ impl Contents {
 
     pub(super) fn is_scanned(&self) -> bool {
         self.pieces.iter().any(|piece| piece.form != Form::Snapshot)
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        if self.is_scanned() { "scan" } else { "snapshot" }
     }
 
     pub(super) fn was_changed(&self) -> bool {
@@ -93,13 +102,17 @@ fn walk_snapshot(input: &mut impl BufRead, visit: Visit<'_>) -> io::Result<()> {
 fn walk_records(input: &mut impl BufRead, visit: Visit<'_>) -> io::Result<()> {
     let number = |word: &Bytes| str::from_utf8(word).ok()?.parse().ok();
     while !input.fill_buf()?.is_empty() {
-        let [database, name, expiry, payload] = read_command(input)?.try_into().map_err(|_| malformed())?;
-        let (database, payload) = (number(&database).ok_or_else(malformed)?, Payload::open(&payload).ok());
-        let value_type = payload.map_or(Type::Foreign("of a type that GTStore lacks"), |it| it.value_type);
-        let (key, mut steps_left) =
-            (Key { database, name, expiry_ms: number(&expiry), value_type }, usize::MAX);
+        let [database, name, expiry, bytes] = read_command(input)?.try_into().map_err(|_| malformed())?;
+        let (database, payload) = (number(&database).ok_or_else(malformed)?, Payload::open(&bytes).ok());
+        let unread = [EXPIRING_SET, UNREADABLE].into_iter().find(|&text| text == bytes);
+        let value_type = payload.map_or(Type::Foreign(unread.unwrap_or(UNKNOWN_TYPE)), |it| it.value_type);
+        let key = Key { database, name, expiry_ms: number(&expiry), value_type };
         let payload = payload.filter(|_| matches!(value_type, Type::Known(_)));
-        visit(Item::Key(key), &mut |take| payload.map_or(Ok(()), |it| it.read(&mut steps_left, take)))?;
+        let (mut steps_left, mut left_out) = (usize::MAX, BTreeSet::new());
+        visit(Item::Key(key), &mut |take| {
+            payload.map_or(Ok(()), |it| it.read(&mut steps_left, take).map(|all| left_out = all))
+        })?;
+        left_out.into_iter().try_for_each(|what| visit(Item::LeftOut(what), &mut |_| Ok(())))?;
     }
     Ok(())
 }

@@ -6,6 +6,7 @@ use super::ending::{Ending, Verdict};
 use super::lag::Lag;
 use super::lookout::Lookout;
 use super::mover::{Mover, Stop};
+use super::survey::told_left_out;
 use crate::limits::{FETCHED_KEYS_MAX, SOURCE_IN_STEP_LAG, SOURCE_INSPECT_EVERY, SOURCE_SAMPLE_EVERY};
 use crate::progress::Progress;
 use bytes::Bytes;
@@ -169,13 +170,16 @@ impl<'a, 'b> Follower<'a, 'b> {
                 return Ok(!databases.is_empty());
             }
             Change::Swap => return Err(Stop::Anew("the source has swapped two databases")),
+            Change::LeftOut(what) => {
+                if mover.target.takes(self.database) {
+                    self.leave_out(what.to_owned());
+                }
+                return Ok(false);
+            }
             Change::Foreign(words) => {
                 let (keys, mut has_changed) = (mover.ask(|source| source.keys_of(&words))?, false);
                 if keys.is_empty() {
-                    let name = quoted(&words[0]);
-                    mover.say(format_args!(
-                        "gtstore: the source's command {name} names no key, and is left out"
-                    ));
+                    self.leave_out(format!("the effect of the command {}", quoted(&words[0])));
                 }
                 for key in keys {
                     has_changed |= self.apply(Change::Fetch(Name { database: self.database, key }))?;
@@ -184,6 +188,12 @@ impl<'a, 'b> Follower<'a, 'b> {
             }
         }
         Ok(true)
+    }
+
+    fn leave_out(&mut self, what: String) {
+        if self.mover.counts.left_out.insert(what.clone()) {
+            self.mover.say(format_args!("gtstore: {}", told_left_out(&what)));
+        }
     }
 
     /// Tracks the consumer groups whose `entries-read` counter must be fetched. Redis replicates an XREADGROUP as

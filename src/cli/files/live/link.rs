@@ -137,9 +137,9 @@ fn start(
     meanwhile: Meanwhile<'_>,
 ) -> io::Result<Start> {
     // The replies are ignored: a server that does not know one of these options refuses it, and replicates without it.
-    // The version is announced because Valkey 9 includes expiring hash fields only for a replica of version 9.
+    // The version is announced because Valkey gives no snapshot if the replica is too old for one of its keys.
     connection.ask(&["REPLCONF", "capa", "eof", "capa", "psync2"], meanwhile)?;
-    connection.ask(&["REPLCONF", "version", "9.0.0"], meanwhile)?;
+    connection.ask(&["REPLCONF", "version", "9.2.0"], meanwhile)?;
     let (history, next) =
         known.map_or(("?", "-1".to_owned()), |it| (&it.history, (it.offset + 1).to_string()));
     connection.send(&request(&["PSYNC", history, &next]))?;

@@ -162,7 +162,7 @@ pub(crate) fn dry_run(out: &mut Output<'_>, asked: &Live) -> CommandResult {
     };
     let room = Room { value_bytes_max: LARGE_VALUE_BYTES_DEFAULT, level: Level::NEWEST };
     let is_taken = |database| asked.database.is_none_or(|picked| picked == database);
-    let survey = run.read().and_then(|it| run.survey(&it, &|database| is_taken(database).then_some(room)));
+    let survey = run.read(&|database| is_taken(database).then_some(room)).map(|(_, survey)| survey);
     let info = run.layout.info();
     let survey = survey.map_err(|failure| report_unread(out, asked, Some(&info), failure))?;
     let findings = Vec::from_iter(survey.warnings(&info).into_iter().chain(survey.flaws.iter().cloned()));
@@ -175,7 +175,7 @@ pub(crate) fn dry_run(out: &mut Output<'_>, asked: &Live) -> CommandResult {
     let json =
         object([("would_import", fit.into()), ("failed", unfit.into()), ("findings", findings.into())]);
     out.report(&text, &[cells(&[&fit, &unfit])], json)?;
-    if unfit == 0 { Ok(()) } else { Err(Failure::new(Exit::Usage, "")) }
+    if unfit == 0 && survey.left_out(&info).is_empty() { Ok(()) } else { Err(Failure::new(Exit::Usage, "")) }
 }
 
 /// Reports what the source's INFO shows, in a dry run that cannot read its keys. Returns the failure to end with.
@@ -282,8 +282,7 @@ impl<'a> Run<'a> {
 
     /// Copies the keys that the source has now.
     fn copy(&mut self, target: &mut Target) -> Result<(), Stop> {
-        let contents = self.read()?;
-        let survey = self.survey(&contents, &|database| target.room(database))?;
+        let (contents, survey) = self.read(&|database| target.room(database))?;
         self.check(target, &survey)?;
         let (must_stand_still, was_changed) =
             (contents.is_scanned() || self.layout.is_cluster(), contents.was_changed());
@@ -323,7 +322,13 @@ impl<'a> Run<'a> {
         let offset = position.offset;
         let link = Link::open(master.dialer.clone(), connection, position, sentinels)?;
         let contents = Contents { pieces: vec![Piece { file, form: Form::Snapshot, slots: None }] };
-        let survey = self.survey(&contents, &|database| target.room(database))?;
+        let survey =
+            self.survey(&contents, &|database| target.room(database)).map_err(|error| {
+                match error.kind() {
+                    ErrorKind::Unsupported => unfollowed(asked, &error),
+                    _ => refused(&contents, &error),
+                }
+            })?;
         if history.is_none() {
             self.check(target, &survey)?;
         }
@@ -338,6 +343,7 @@ impl<'a> Run<'a> {
         following: Option<Following<'_>>,
     ) -> Result<(), Stop> {
         let (offset, earlier) = (following.as_ref().map_or(0, |it| it.offset), target.claimed.clone());
+        self.counts.left_out = survey.left_out(&self.layout.info());
         let (link, rest) = following.map(|it| (it.link, (it.asked_at, it.history))).unzip();
         let mut mover = Mover {
             source: &mut self.source,
@@ -367,13 +373,25 @@ impl<'a> Run<'a> {
         copied
     }
 
-    fn read(&mut self) -> Result<Contents, Failure> {
-        reading::read(self.asked, &mut self.origin, &mut self.layout)
-            .map_err(|error| unreadable(self.asked, &error))
+    /// Reads the source and surveys it. A source whose snapshot has a newer version or an unknown type is scanned.
+    fn read(&mut self, room_of: &dyn Fn(u64) -> Option<Room>) -> Result<(Contents, Survey), Failure> {
+        let mut unsupported = None;
+        loop {
+            let contents =
+                reading::read(self.asked, &mut self.origin, &mut self.layout, unsupported.as_ref())
+                    .map_err(|error| unreadable(self.asked, &error))?;
+            match self.survey(&contents, room_of) {
+                Ok(survey) => return Ok((contents, survey)),
+                Err(error) if error.kind() == ErrorKind::Unsupported && unsupported.is_none() => {
+                    unsupported = Some(error);
+                }
+                Err(error) => return Err(refused(&contents, &error)),
+            }
+        }
     }
 
     /// Reads the contents through, and says what they have.
-    fn survey(&self, contents: &Contents, room_of: &dyn Fn(u64) -> Option<Room>) -> Result<Survey, Failure> {
+    fn survey(&self, contents: &Contents, room_of: &dyn Fn(u64) -> Option<Room>) -> io::Result<Survey> {
         let (mut progress, mut count) = (Progress::new("checking", "keys", None), 0_u64);
         let mut tick = || {
             count += 1;
@@ -384,10 +402,7 @@ impl<'a> Run<'a> {
         };
         let survey = Survey::of(contents, room_of, &mut tick);
         progress.clear();
-        interrupt::check()?;
-        let what = if contents.is_scanned() { "scan" } else { "snapshot" };
-        let survey =
-            survey.map_err(|error| Failure::error(format!("the source's {what} is refused: {error}")))?;
+        let (survey, what) = (survey?, contents.name());
         if !self.asked.is_quiet {
             let master = &self.layout.masters[0];
             say(format_args!(
@@ -410,8 +425,12 @@ impl<'a> Run<'a> {
         {
             say(format_args!("gtstore: {}", printable(finding.as_bytes())));
         }
-        if !self.asked.skips_unfit && (survey.unfit > 0 || !shortages.is_empty()) {
-            let what = if survey.unfit > 0 { counted(survey.unfit, "key") } else { "the data".to_owned() };
+        if survey.unreadable > 0 && survey.unreadable == survey.total().keys {
+            return Err(Failure::error("none of the source's keys can be read"));
+        }
+        let unfit = survey.unfit - survey.unreadable;
+        if !self.asked.skips_unfit && (unfit > 0 || !shortages.is_empty()) {
+            let what = if unfit > 0 { counted(unfit, "key") } else { "the data".to_owned() };
             let text = format!(
                 "{what} would not fit. `gtstore keyspace set` changes a database's limits, and --skip-unfit imports \
                  what does fit"
@@ -422,12 +441,14 @@ impl<'a> Run<'a> {
     }
 
     fn conclude(self, out: &mut Output<'_>, clock: &Progress) -> CommandResult {
-        let Counts { keys, expired, changes, fetched, failed, .. } = self.counts;
+        let Counts { keys, expired, changes, fetched, failed, left_out, .. } = self.counts;
+        let lacking =
+            Vec::from_iter((failed > 0).then(|| counted(failed, "key")).into_iter().chain(left_out));
         let expiries = if expired == 0 { String::new() } else { format!(", {expired} expired") };
         let mut text = format!("imported {}, {failed} failed{expiries}", counted(keys, "value"));
         text += &match self.asked.follows {
             false => format!(" ({})\n", clock.rate(keys)),
-            true if failed > 0 => format!(", and then {}\n", counted(changes, "change")),
+            true if !lacking.is_empty() => format!(", and then {}\n", counted(changes, "change")),
             true => format!(", and then {}. The writers can be switched\n", counted(changes, "change")),
         };
         let counts = [("imported", keys), ("failed", failed), ("already_there", 0), ("expired", expired)];
@@ -451,14 +472,20 @@ impl<'a> Run<'a> {
                 "The cluster has what was read. Switch only if you know that all writers stood still.",
             ));
         }
-        match failed {
-            0 => Ok(()),
-            _ => Err(Failure::new(
+        match lacking.is_empty() {
+            true => Ok(()),
+            false => Err(Failure::new(
                 Exit::Usage,
-                format!("the cluster lacks {} of the source", counted(failed, "key")),
+                format!("of the source, the cluster lacks {}", lacking.join(", and ")),
             )),
         }
     }
+}
+
+/// The failure for contents that cannot be read through.
+fn refused(contents: &Contents, error: &io::Error) -> Failure {
+    let refused = || Failure::error(format!("the source's {} is refused: {error}", contents.name()));
+    interrupt::check().err().unwrap_or_else(refused)
 }
 
 /// The failure for a source that refuses what only `--follow` needs.

@@ -22,6 +22,7 @@ use gtstore_protocol::limits::cli::INTERRUPT_POLL;
 use gtstore_protocol::text::quoted;
 use gtstore_server::console::say;
 use gtstore_values::rdb::snapshot::{Item, Key};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
@@ -56,6 +57,8 @@ pub(super) struct Counts {
     pub(super) failed: u64,
     /// Those of them that were at a master which does not have their slot.
     strays: u64,
+    /// What else the source has and the copy lacks, each as a noun.
+    pub(super) left_out: BTreeSet<String>,
     /// When the user first pressed Ctrl-C, which tells `--follow` to end once everything is copied.
     pub(super) ending_since: Option<Instant>,
     /// Whether the present copy has been in step with the source.
@@ -318,7 +321,7 @@ impl Mover<'_> {
         }
         for (name, dumped) in names.iter().zip(fetched.values) {
             let Some(room) = self.target.room(name.database) else { continue };
-            match values::fetched(name, dumped, room) {
+            match values::fetched(name, dumped, room, &mut self.counts.left_out) {
                 Ok(commands) => self.replica.refresh(offset, name, commands),
                 Err(why) => {
                     self.replica.refresh(offset, name, Vec::new());

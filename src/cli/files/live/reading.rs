@@ -41,11 +41,18 @@ impl From<io::Error> for Halt {
     }
 }
 
-/// Reads the source, and leaves in `layout` the masters that were read, as they were before.
-pub(super) fn read(asked: &Live, origin: &mut Origin, layout: &mut Layout) -> io::Result<Contents> {
+/// Reads the source, and leaves in `layout` the masters that were read, as they were before. `unsupported` says why its
+/// snapshots cannot be read, if that is known.
+pub(super) fn read(
+    asked: &Live,
+    origin: &mut Origin,
+    layout: &mut Layout,
+    unsupported: Option<&io::Error>,
+) -> io::Result<Contents> {
     for _ in 0..SNAPSHOT_ATTEMPTS_MAX {
         let mut reading = Reading { asked, origin, layout };
-        let pieces: Result<Vec<_>, _> = layout.masters.iter().map(|master| reading.piece(master)).collect();
+        let pieces: Result<Vec<_>, _> =
+            layout.masters.iter().map(|master| reading.piece(master, unsupported)).collect();
         let contents = match pieces {
             // A lone snapshot is of one moment, whatever has happened since.
             Ok(pieces) if layout.mark.is_empty() && pieces[0].form == Form::Snapshot => {
@@ -154,7 +161,10 @@ impl Reading<'_> {
 
     /// Reads a master by a snapshot, or else by SCAN. One that is older than Redis 7.0 is scanned first, which spares
     /// it the fork. If it is written meanwhile or refuses SCAN, it is asked for a snapshot after all.
-    fn piece(&mut self, master: &Master) -> Result<Piece, Halt> {
+    fn piece(&mut self, master: &Master, unsupported: Option<&io::Error>) -> Result<Piece, Halt> {
+        if let Some(error) = unsupported {
+            return self.scan(master, &format!("gives a snapshot that cannot be read ({error})"), false);
+        }
         if master.info.is_old() {
             match self.scan(master, "is older than Redis 7.0", true) {
                 Err(Halt::Refused(error)) => Self::tell(master, &format!("cannot be scanned: {error}")),
@@ -171,7 +181,8 @@ impl Reading<'_> {
         }
     }
 
-    /// Scans a master for this `reason`. With `needs_stillness` it gives up as soon as the master is written.
+    /// Scans a master for this `reason`. With `needs_stillness` it gives up as soon as the master is written, or a
+    /// key cannot be read.
     fn scan(&mut self, master: &Master, reason: &str, needs_stillness: bool) -> Result<Piece, Halt> {
         let unseen =
             if watch::shows_writes(&master.info) { "" } else { ", which its INFO does not let one check" };
@@ -188,6 +199,10 @@ impl Reading<'_> {
                     progress.clear();
                     return Err(Halt::Refused(lasting("it is being written. Asking for a snapshot instead")));
                 }
+                Ok(_) if needs_stillness && let Some(news) = &scan.news => {
+                    progress.clear();
+                    return Err(Halt::Refused(lasting(format!("it {news}"))));
+                }
                 Ok(Some(records)) => {
                     spool.write_all(&records)?;
                     patience = None;
@@ -200,6 +215,10 @@ impl Reading<'_> {
                     }
                     self.bear(patience.get_or_insert_with(|| Patience::new(SOURCE_PATIENCE)), master, error)?;
                 }
+            }
+            if let Some(news) = scan.news.take() {
+                progress.clear();
+                Self::tell(master, &news);
             }
             if !self.asked.is_quiet {
                 progress.show(scan.keys, 0);

@@ -2,17 +2,18 @@
 
 use super::changes::Name;
 use super::connection::{accepted, malformed, request, text_of, words_of};
-use super::contents::record;
+use super::contents::{UNKNOWN_TYPE, UNREADABLE, record};
 use super::origin::Master;
 use super::patience::{at, is_final, lasting};
 use super::source::{Dumped, Info, Source};
 use super::{typed, watch};
+use crate::files::FAILURES_TOLD;
 use crate::limits::{SCAN_BYTES, SCAN_EXPIRY_ATTEMPTS, SCAN_KEYS_MAX, SOURCE_INSPECT_EVERY};
 use ahash::AHashSet;
 use bytes::Bytes;
 use gtstore_net::clock;
-use gtstore_protocol::text::counted;
-use gtstore_values::rdb::payload::Payload;
+use gtstore_protocol::text::{counted, quoted};
+use gtstore_values::rdb::payload::{Flaw, Payload, with_known_version};
 use gtstore_values::reply::Reply;
 use std::collections::BTreeSet;
 use std::io;
@@ -37,6 +38,10 @@ pub(super) struct Scan<'a> {
     pub(super) has_changed: bool,
     /// How many keys have been read.
     pub(super) keys: u64,
+    /// How many keys could not be read.
+    unreadable: u64,
+    /// Why the first of them could not be read, until the caller has told the user.
+    pub(super) news: Option<String>,
 }
 
 /// The progress in one database.
@@ -72,6 +77,8 @@ impl<'a> Scan<'a> {
             inspected_at: Some(Instant::now()),
             has_changed: false,
             keys: 0,
+            unreadable: 0,
+            news: None,
         })
     }
 
@@ -86,7 +93,7 @@ impl<'a> Scan<'a> {
             self.inspect()?;
         }
         if !self.walk.listed.is_empty() {
-            return self.read(database);
+            return self.read(database).or_else(|error| self.single_out(database, error));
         }
         if self.walk.cursor.as_deref() != Some(b"0") {
             return self.list(database);
@@ -114,7 +121,7 @@ impl<'a> Scan<'a> {
         let is_own = |key: &Bytes| self.master.slots.as_ref().is_none_or(|slots| slots.have(key));
         let (own, strays): (Vec<_>, Vec<_>) = keys.into_iter().partition(is_own);
         (self.walk.cursor, self.walk.listed) = (Some(cursor), own);
-        let unread = Dumped { payload: Bytes::new(), expiry_ms: None };
+        let unread = Dumped { payload: UNKNOWN_TYPE.into(), expiry_ms: None };
         Ok(strays.into_iter().flat_map(|key| record(&Name { database, key }, &unread)).collect())
     }
 
@@ -152,26 +159,43 @@ impl<'a> Scan<'a> {
         Ok(records)
     }
 
+    /// Finds the key that has made a read fail for good: by reading single keys next, or because it was the only one.
+    /// Returns the record of that key.
+    fn single_out(&mut self, database: u64, error: io::Error) -> io::Result<Vec<u8>> {
+        if !is_final(&error) {
+            return Err(error);
+        }
+        // The source may have refused a command for that key alone. If the fault is its own, INFO fails too.
+        (self.lacks_dump, self.lacks_expiries, self.inspected_at) = (false, false, None);
+        let was_alone = std::mem::replace(&mut self.count, 1) == 1;
+        let Some(key) = self.walk.listed.pop_if(|_| was_alone) else { return Ok(Vec::new()) };
+        self.unreadable += 1;
+        self.news = (self.unreadable <= FAILURES_TOLD)
+            .then(|| format!("does not let {} in database {database} be read: {error}", quoted(&key)));
+        Ok(record(&Name { database, key }, &Dumped { payload: UNREADABLE.into(), expiry_ms: None }))
+    }
+
+    /// The payload of each key; `None` if it is gone. Where that of DUMP cannot be read, other commands get the value.
     fn payloads(&mut self, database: u64, keys: &[Bytes]) -> io::Result<Vec<Option<Bytes>>> {
-        if !self.lacks_dump {
-            let payload = |reply| match reply {
-                Reply::Nil => Some(None),
-                Reply::Bulk(payload) if Payload::open(&payload).is_ok() => Some(Some(payload)),
-                _ => None,
-            };
-            let Some(replies) = self.try_each(database, "DUMP", keys)? else {
-                self.lacks_dump = true;
-                return self.payloads(database, keys);
-            };
-            if let Some(payloads) = replies.into_iter().map(payload).collect() {
-                return Ok(payloads);
+        let dumped = if self.lacks_dump { None } else { self.try_each(database, "DUMP", keys)? };
+        let Some(replies) = dumped else {
+            self.lacks_dump = true;
+            return typed::payloads(&mut self.source, database, keys, &self.master.info);
+        };
+        let (mut payloads, mut others) = (vec![None; keys.len()], Vec::new());
+        for (at, reply) in replies.into_iter().enumerate() {
+            match reply {
+                Reply::Nil => {}
+                Reply::Bulk(ref payload) if let Some(payload) = readable(payload) => {
+                    payloads[at] = Some(payload)
+                }
+                _ => others.push(at),
             }
         }
-        let info = &self.master.info;
-        let has_field_ttls =
-            info.version("redis_version") >= (7, 4) || info.version("valkey_version") >= (9, 0);
-        typed::payloads(&mut self.source, database, keys, has_field_ttls)
-            .map_err(|error| at("a value cannot be read, with DUMP or without", &error))
+        let other_keys = Vec::from_iter(others.iter().map(|&at| keys[at].clone()));
+        let typed = typed::payloads(&mut self.source, database, &other_keys, &self.master.info)?;
+        others.into_iter().zip(typed).for_each(|(at, payload)| payloads[at] = payload);
+        Ok(payloads)
     }
 
     /// The time at which each key expires, or -1 for never, or -2 if the key is gone.
@@ -212,6 +236,17 @@ impl<'a> Scan<'a> {
     }
 }
 
+/// A payload in a version that is read here; `None` if its encoding is unknown or its value is malformed.
+fn readable(payload: &Bytes) -> Option<Bytes> {
+    let payload = match Payload::open(payload) {
+        Err(Flaw::Footer) => with_known_version(payload)?.into(),
+        Ok(_) | Err(Flaw::Type(_)) => payload.clone(),
+    };
+    let mut steps_left = usize::MAX;
+    Payload::open(&payload).ok()?.read(&mut steps_left, &mut |_| Ok(())).ok()?;
+    Some(payload)
+}
+
 fn integer_of(reply: Reply) -> io::Result<i64> {
     if let Reply::Integer(number) = reply { Ok(number) } else { Err(malformed()) }
 }
@@ -221,4 +256,23 @@ fn time_ms(reply: &Reply) -> Option<i64> {
     let Reply::Array(words) = reply else { return None };
     let number = |at: usize| text_of(words.get(at)?)?.parse::<i64>().ok();
     number(0)?.checked_mul(1000)?.checked_add(number(1)? / 1000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gtstore_values::rdb::payload::seal;
+
+    #[test]
+    fn a_payload_of_a_newer_version_is_read_if_it_is_intact_and_its_encoding_is_known() {
+        let is_read = |payload: Vec<u8>| readable(&payload.into()).is_some();
+        for version in [17, 18, 81, 99] {
+            assert!(is_read(seal(b"\0\x01v", version)));
+            assert!(!is_read(seal(b"\x63\x01v", version)), "an unknown type");
+            assert!(!is_read(seal(b"\0\x01v and more", version)), "a changed encoding");
+            let mut damaged = seal(b"\0\x01v", version);
+            damaged[2] = b'w';
+            assert!(!is_read(damaged));
+        }
+    }
 }

@@ -167,7 +167,7 @@ impl Source {
     }
 }
 
-fn is_error(reply: &Reply, start: &str) -> bool {
+pub(super) fn is_error(reply: &Reply, start: &str) -> bool {
     matches!(reply, Reply::Error(error) if error.text.starts_with(start))
 }
 

@@ -1,6 +1,6 @@
 //! What is known of a source before anything is written: what it has, and what of that would not fit or work here.
 
-use super::contents::Contents;
+use super::contents::{Contents, UNREADABLE};
 use super::source::Info;
 use super::values::{Room, flaw_of_key, flaw_of_part};
 use crate::files::FAILURES_TOLD;
@@ -11,6 +11,7 @@ use gtstore_protocol::ring::WhenFull;
 use gtstore_protocol::text::{counted, quoted};
 use gtstore_values::call::why_left_out;
 use gtstore_values::rdb::snapshot::Item;
+use gtstore_values::rdb::{EVICTION_MARK, Type};
 use gtstore_values::table;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -29,7 +30,12 @@ pub(super) struct Survey {
     pub(super) unfit: u64,
     /// A sentence for each of the first keys that cannot be stored.
     pub(super) flaws: Vec<String>,
-    pub(super) libraries: u64,
+    /// How many of them the source has not let be read.
+    pub(super) unreadable: u64,
+    /// Whether a snapshot has shown a library of functions.
+    has_libraries: bool,
+    /// What the contents have beside their keys and values, each as a noun.
+    skipped: BTreeSet<String>,
     /// The database of the commands that follow the snapshot, until one of them selects another.
     pub(super) stream_database: u64,
 }
@@ -58,8 +64,13 @@ impl Survey {
                     survey.stream_database = String::from_utf8_lossy(&value).parse().unwrap_or(0);
                     return Ok(());
                 }
-                Item::Library => {
-                    survey.libraries += 1;
+                Item::Library(name) => {
+                    survey.has_libraries = true;
+                    survey.skip(format!("the library of functions {name}"));
+                    return Ok(());
+                }
+                Item::LeftOut(what) => {
+                    survey.skip(what);
                     return Ok(());
                 }
                 Item::SlotImport | Item::Fact { .. } => return Ok(()),
@@ -74,6 +85,7 @@ impl Survey {
             let size = survey.databases.entry(key.database).or_default();
             *size = Size { keys: size.keys + 1, bytes: size.bytes + bytes as u64 };
             survey.unfit += u64::from(flaw.is_some());
+            survey.unreadable += u64::from(key.value_type == Type::Foreign(UNREADABLE));
             if let Some(flaw) = flaw.filter(|_| survey.unfit <= FAILURES_TOLD) {
                 survey.flaws.push(format!(
                     "{} in database {} does not fit: {flaw}",
@@ -84,6 +96,21 @@ impl Survey {
             Ok(())
         })?;
         Ok(survey)
+    }
+
+    fn skip(&mut self, what: String) {
+        if (self.skipped.len() as u64) < FAILURES_TOLD {
+            self.skipped.insert(what);
+        }
+    }
+
+    /// What the source has beside its keys and values, and the copy will lack. A scan sees some of it only in INFO.
+    pub(super) fn left_out(&self, info: &Info) -> BTreeSet<String> {
+        let has = |field| info.fields().any(|it| it.0 == field && it.1 != "0");
+        let libraries =
+            (has("number_of_libraries") && !self.has_libraries).then_some("each library of functions");
+        let marks = has("blessed_keys").then_some(EVICTION_MARK);
+        libraries.into_iter().chain(marks).map(str::to_owned).chain(self.skipped.clone()).collect()
     }
 
     pub(super) fn total(&self) -> Size {
@@ -110,12 +137,7 @@ impl Survey {
         if !modules.is_empty() {
             warnings.push(format!("the source has loaded the modules {modules}, and GTStore has no modules"));
         }
-        let count = info.number("number_of_libraries").unwrap_or(self.libraries);
-        if count > 0 {
-            warnings.push(format!(
-                "the source's libraries of functions ({count}) are left out; only EVAL runs here"
-            ));
-        }
+        warnings.extend(self.left_out(info).iter().map(|what| told_left_out(what)));
         warnings.extend(self.databases.keys().filter_map(|&database| unselectable(database)));
         warnings.extend(eviction(info));
         if info.field("role") == Some("slave") {
@@ -126,6 +148,10 @@ impl Survey {
         }
         warnings
     }
+}
+
+pub(super) fn told_left_out(what: &str) -> String {
+    format!("{what} is left out, since GTStore cannot hold it")
 }
 
 /// A sentence on a database that clients cannot select by its number here.

@@ -1,11 +1,13 @@
 //! Reads values with the ordinary commands of their types, where DUMP is refused or its encoding is unknown here.
 
-use super::connection::{malformed, request, text_of, value_of, words_of};
-use super::source::Source;
+use super::connection::{accepted, malformed, request, text_of, value_of, words_of};
+use super::contents::UNKNOWN_TYPE;
+use super::source::{Info, Source, is_error};
 use bytes::Bytes;
 use gtstore_values::commands::Kind;
-use gtstore_values::rdb::{Encoder, Part, Server, StreamId, payload};
+use gtstore_values::rdb::{EXPIRING_SET, Encoder, Part, Server, StreamId, payload};
 use gtstore_values::reply::Reply;
+use std::collections::BTreeMap;
 use std::io;
 
 /// Each type by its name, with the command that reads a whole value, split at the key.
@@ -18,12 +20,13 @@ const READS: [(&str, Kind, &[&str], &[&str]); 6] = [
     ("stream", Kind::Stream, &["XINFO", "STREAM"], &["FULL", "COUNT", "0"]),
 ];
 
-/// For each key, a payload like that of DUMP. It is `None` if the key is gone, and empty if its type is unknown.
+/// For each key, a payload like that of DUMP. It is `None` if the key is gone, and says what the key is if no key
+/// here can hold it.
 pub(super) fn payloads(
     source: &mut Source,
     database: u64,
     keys: &[Bytes],
-    has_field_ttls: bool,
+    info: &Info,
 ) -> io::Result<Vec<Option<Bytes>>> {
     let types = source.run(database, keys.iter().map(|key| request(&[&b"TYPE"[..], key])).collect())?;
     let (mut payloads, mut kinds, mut questions) = (vec![None; keys.len()], Vec::new(), Vec::new());
@@ -34,16 +37,37 @@ pub(super) fn payloads(
             questions.push(request(&Vec::from_iter(before.chain([&key[..]]).chain(after))));
             kinds.push((at, kind));
         } else if name != "none" {
-            payloads[at] = Some(Bytes::new());
+            payloads[at] = Some(UNKNOWN_TYPE.into());
         }
     }
     let mut values = Vec::new();
     for ((at, kind), reply) in kinds.into_iter().zip(source.run(database, questions)?) {
         values.push((at, kind, parts_of(kind, reply).ok_or_else(malformed)?));
     }
+    let (redis, valkey) = (info.version("redis_version"), info.version("valkey_version"));
+    // The release candidates of Redis 8.12 are 8.11. A Valkey after 9.2 may have followed it.
+    let (has_field_ttls, has_member_ttls) =
+        (redis >= (7, 4) || valkey >= (9, 0), redis >= (8, 11) || valkey > (9, 2));
+    let is_set = |(_, kind, parts): &&(_, Kind, Vec<Part>)| *kind == Kind::Set && !parts.is_empty();
+    let sets = Vec::from_iter(values.iter().filter(|value| has_member_ttls && is_set(value)));
+    let questions =
+        sets.iter().map(|(at, _, members)| ask_expiries(["SPEXPIRETIME", "MEMBERS"], &keys[*at], members));
+    for ((at, _, _), reply) in sets.iter().zip(source.ask_in(database, questions.collect())?) {
+        let lacks_them = redis < (8, 11) && is_error(&reply, "ERR unknown command");
+        // A member that is missing now has expired since it was read.
+        if !lacks_them
+            && items_of(&accepted(reply)?).ok_or_else(malformed)?.iter().any(|it| *it != Reply::Integer(-1))
+        {
+            payloads[*at] = Some(EXPIRING_SET.into());
+        }
+    }
+    values.retain(|(at, _, _)| payloads[*at].is_none());
     let is_hash = |(_, kind, parts): &&mut (_, Kind, Vec<Part>)| *kind == Kind::Hash && !parts.is_empty();
     let hashes = Vec::from_iter(values.iter_mut().filter(|value| has_field_ttls && is_hash(value)));
-    let questions = hashes.iter().map(|(at, _, fields)| ask_expiries(&keys[*at], fields)).collect();
+    let questions = hashes
+        .iter()
+        .map(|(at, _, fields)| ask_expiries(["HPEXPIRETIME", "FIELDS"], &keys[*at], fields))
+        .collect();
     for ((_, _, fields), reply) in hashes.into_iter().zip(source.run(database, questions)?) {
         *fields = with_expiries(std::mem::take(fields), &reply).ok_or_else(malformed)?;
     }
@@ -72,11 +96,16 @@ fn parts_of(kind: Kind, reply: Reply) -> Option<Vec<Part>> {
     }
 }
 
-fn ask_expiries(key: &[u8], fields: &[Part]) -> Vec<u8> {
-    let count = fields.len().to_string();
-    let names =
-        fields.iter().filter_map(|it| if let Part::Field { name, .. } = it { Some(&name[..]) } else { None });
-    request(&Vec::from_iter([b"HPEXPIRETIME", key, b"FIELDS", count.as_bytes()].into_iter().chain(names)))
+/// The request for the expiries of a hash's fields or of a set's members.
+fn ask_expiries([command, option]: [&str; 2], key: &[u8], parts: &[Part]) -> Vec<u8> {
+    let count = parts.len().to_string();
+    let names = parts.iter().filter_map(|it| match it {
+        Part::Field { name, .. } | Part::Plain(name) => Some(&name[..]),
+        _ => None,
+    });
+    request(&Vec::from_iter(
+        [command.as_bytes(), key, option.as_bytes(), count.as_bytes()].into_iter().chain(names),
+    ))
 }
 
 /// Gives the fields the expiries in the reply to HPEXPIRETIME, and drops those that have expired since they were read.
@@ -111,20 +140,35 @@ fn stream_parts(stream: &Reply) -> Option<Vec<Part>> {
             last,
             read: value_of(row, "entries-read").and_then(number_of),
         });
+        let mut consumers = Vec::new();
         for row in items_of(value_of(row, "consumers")?)? {
             let (name, seen_ms) =
                 (bytes_of(value_of(row, "name")?)?, number_of(value_of(row, "seen-time")?)?);
-            parts.push(Part::Consumer { group: group.clone(), name: name.clone(), seen_ms, active_ms: None });
-            for pending in items_of(value_of(row, "pending")?)? {
-                let [id, delivered, deliveries] = items_of(pending)? else { return None };
-                parts.push(Part::Pending {
-                    group: group.clone(),
-                    consumer: name.clone(),
-                    id: id_of(id)?,
-                    delivered_ms: number_of(delivered)?,
-                    deliveries: number_of(deliveries)?,
-                });
-            }
+            consumers.push((name, seen_ms));
+        }
+        let mut owned = BTreeMap::<Bytes, Vec<Part>>::new();
+        for pending in items_of(value_of(row, "pending")?)? {
+            let [id, consumer, delivered, deliveries] = items_of(pending)? else { return None };
+            // As in a snapshot, an entry that XNACK has released goes to a consumer without a name.
+            let consumer = bytes_of(consumer).unwrap_or_default();
+            owned.entry(consumer.clone()).or_default().push(Part::Pending {
+                group: group.clone(),
+                consumer,
+                id: id_of(id)?,
+                delivered_ms: number_of(delivered)?,
+                deliveries: number_of(deliveries)?,
+            });
+        }
+        if owned.contains_key(&Bytes::new()) && consumers.iter().all(|(name, _)| !name.is_empty()) {
+            consumers.push((Bytes::new(), 0));
+        }
+        for (name, seen_ms) in consumers {
+            let pending = owned.remove(&name).unwrap_or_default();
+            parts.push(Part::Consumer { group: group.clone(), name, seen_ms, active_ms: None });
+            parts.extend(pending);
+        }
+        if !owned.is_empty() {
+            return None;
         }
     }
     Some(parts)

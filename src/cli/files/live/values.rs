@@ -12,7 +12,8 @@ use gtstore_protocol::types::WallMs;
 use gtstore_values::limits::STREAM_NAME_BYTES_MAX;
 use gtstore_values::rdb::payload::Payload;
 use gtstore_values::rdb::snapshot::Key;
-use gtstore_values::rdb::{Part, Take, Type};
+use gtstore_values::rdb::{EXPIRING_SET, Part, Take, Type};
+use std::collections::BTreeSet;
 use std::io;
 
 /// What the keyspace of a database can store.
@@ -47,6 +48,7 @@ pub(super) fn flaw_of_part(key: &Key, part: &Part, room: Room) -> Option<String>
         Part::Group { name, .. } | Part::Consumer { name, .. } if name.len() > STREAM_NAME_BYTES_MAX => {
             Some(format!("the name of a group or a consumer is longer than {STREAM_NAME_BYTES_MAX} bytes"))
         }
+        Part::ExpiringMember => Some(format!("it is {EXPIRING_SET}")),
         _ if *part == Part::TooLarge || part.bytes() > value_bytes_max => {
             Some(format!("its value or one of its elements is longer than {value_bytes_max} bytes"))
         }
@@ -84,8 +86,14 @@ pub(super) fn copy(
     Ok(flaw)
 }
 
-/// The commands that give a key what was fetched for it, or why that cannot be stored.
-pub(super) fn fetched(name: &Name, dumped: Option<Dumped>, room: Room) -> Result<Vec<Words>, String> {
+/// The commands that give a key what was fetched for it, or why that cannot be stored. What they leave out is added to
+/// `left_out`.
+pub(super) fn fetched(
+    name: &Name,
+    dumped: Option<Dumped>,
+    room: Room,
+    left_out: &mut BTreeSet<String>,
+) -> Result<Vec<Words>, String> {
     let Some(Dumped { payload, expiry_ms }) = dumped else {
         return Ok(vec![vec!["DEL".into(), name.key.clone()]]);
     };
@@ -97,6 +105,7 @@ pub(super) fn fetched(name: &Name, dumped: Option<Dumped>, room: Room) -> Result
         all.extend(commands);
         Ok(())
     };
-    let flaw = copy(&key, room, &mut |take| payload.read(&mut steps_left, take), &mut emit);
+    let mut read = |take: Take<'_>| payload.read(&mut steps_left, take).map(|more| left_out.extend(more));
+    let flaw = copy(&key, room, &mut read, &mut emit);
     flaw.map_err(|_| "its value cannot be read")?.map_or(Ok(all), Err)
 }

@@ -3,11 +3,16 @@
 use crate::files::formats::input::Sample;
 
 /// Known binary formats: the offset of the magic number, the magic number, and the advice for the user.
-const BINARY: [(usize, &[u8], &str); 13] = [
+const BINARY: [(usize, &[u8], &str); 14] = [
     (0, b"\xfd7zXZ\0", "it is compressed with xz; use: xz -dc FILE | gtstore import -"),
     (4, b"1AY&SY", "it is compressed with bzip2; use: bzip2 -dc FILE | gtstore import -"),
     (0, b"\x04\x22\x4d\x18", "it is compressed with lz4; use: lz4 -dc FILE | gtstore import -"),
     (0, b"\x1f\x8b", "it is compressed twice; use: gzip -dcf FILE | gtstore import -"),
+    (
+        0,
+        b"VCS\x01",
+        "it is a snapshot of Valkey that is compressed twice or in a new way; unpack it, or import from Valkey",
+    ),
     (0, b"7z\xbc\xaf\x27\x1c", "it is a 7-Zip archive; unpack it first"),
     (
         0,

@@ -14,7 +14,7 @@ mod tests;
 
 pub(super) use source::Origin;
 
-use super::compression::Compression;
+use super::compression::{Codec, Compression};
 use super::databases::remember;
 use super::formats::Plan;
 use super::formats::input::{Chunks, Input, Sample};
@@ -148,7 +148,7 @@ impl Reading {
         Ok(sink.into_notes())
     }
 
-    fn describe(&self, compression: Option<Compression>) -> String {
+    fn describe(&self, compression: Option<Codec>) -> String {
         let charset = match self.charset {
             Charset::Text(encoding) if encoding != encoding_rs::UTF_8 => {
                 Some(format!("in {}", encoding.name()))

@@ -1,6 +1,6 @@
 //! The decompressed bytes of a file or pipe. A thread reads them, so that the wait for the first ones can time out.
 
-use crate::files::compression::{Compression, unpack};
+use crate::files::compression::{Codec, unpack};
 use crate::files::formats::input::Chunks;
 use crate::limits::{IMPORT_HEAD_BYTES, IMPORT_HEAD_WAIT_MS, IMPORT_LINE_BYTES_MAX};
 use crate::spool::Spool;
@@ -26,7 +26,7 @@ pub(crate) enum Origin {
 pub(super) struct Source {
     /// The first bytes of the input, from which the format is detected.
     pub(super) head: Vec<u8>,
-    pub(super) compression: Option<Compression>,
+    pub(super) compression: Option<Codec>,
     /// The bytes after `head`; `None` if there are none.
     rest: Option<Receiver<io::Result<Vec<u8>>>>,
     /// True for a pipe or terminal, whose writer may pause for a long time.
@@ -122,7 +122,7 @@ impl Source {
 }
 
 /// Sends the input in chunks, until it ends or fails, or the receiver is gone.
-fn pump(mut input: impl Read, compression: Option<Compression>, sender: &SyncSender<io::Result<Vec<u8>>>) {
+fn pump(mut input: impl Read, compression: Option<Codec>, sender: &SyncSender<io::Result<Vec<u8>>>) {
     let mut buffer = vec![0; CHUNK_BYTES];
     loop {
         let chunk = match (input.read(&mut buffer), compression) {

@@ -10,7 +10,7 @@ use crate::footprint::{BUFFER, ENTRY, TOO_MUCH_MEMORY};
 use crate::kind::Kind;
 use crate::limits::{FIELD_EXPIRY_MS_MAX, RESTORED_BYTES_MAX};
 use crate::rdb::payload::{self, Flaw, Payload};
-use crate::rdb::{Encoder, Part, Server, Type};
+use crate::rdb::{EXPIRING_SET, Encoder, Part, Server, Type};
 use crate::reply::Reply;
 use bytes::Bytes;
 use std::io::ErrorKind;
@@ -21,6 +21,11 @@ const PAYLOAD_BYTE_STEPS: usize = 2;
 pub(super) const PAYLOAD_COPIES: usize = 3;
 
 pub(super) const BAD_FORMAT: Reply = Reply::fixed_error("ERR Bad data format");
+
+const TOO_RECENT: Reply = Reply::fixed_error(
+    "ERR a payload of Redis 8.10 or later needs level 13: upgrade every server, and then run `gtstore cluster upgrade \
+     --finish`",
+);
 
 /// The options of RESTORE. IDLETIME and FREQ are checked and have no effect, since accesses are not counted.
 #[derive(Default)]
@@ -140,11 +145,13 @@ fn decode(view: &View<'_>, bytes: &[u8]) -> Result<(Kind, Vec<Part>), Reply> {
         Flaw::Footer => Reply::fixed_error("ERR DUMP payload version or checksum are wrong"),
         Flaw::Type(_) => BAD_FORMAT,
     })?;
+    // A transaction's commit runs without the level's limits, so this refusal must fail all of it.
+    if payload.is_recent() && !view.limits().knows_recent_payloads() {
+        return Err(view.note_over_limit(TOO_RECENT));
+    }
     let kind = match payload.value_type {
         Type::Known(kind) => kind,
-        Type::Foreign(what) => {
-            return Err(Reply::error(format!("ERR the payload is {what}, which GTStore does not support")));
-        }
+        Type::Foreign(what) => return Err(unsupported("is", what)),
     };
     // Decoding allocates at most about one byte for each step of work. That bounds what it unpacks before the first
     // part.
@@ -163,13 +170,25 @@ fn decode(view: &View<'_>, bytes: &[u8]) -> Result<(Kind, Vec<Part>), Reply> {
     });
     view.work().charge(steps_max - steps_left + weight);
     match read.map_err(|error| error.kind()) {
-        Ok(()) if parts.contains(&Part::TooLarge) => Err(ELEMENT_TOO_LARGE),
-        Ok(()) if !parts.is_empty() => view.work().reserve(parts.len() * READ_ENTRY).map(|()| (kind, parts)),
+        Ok(_) if parts.contains(&Part::TooLarge) => Err(ELEMENT_TOO_LARGE),
+        Ok(_) if parts.contains(&Part::ExpiringMember) => Err(unsupported("is", EXPIRING_SET)),
+        // Servers of earlier releases take an older payload without what they cannot hold, and all must agree.
+        Ok(ref left_out)
+            if payload.is_recent()
+                && let Some(what) = left_out.first() =>
+        {
+            Err(unsupported("has", what))
+        }
+        Ok(_) if !parts.is_empty() => view.work().reserve(parts.len() * READ_ENTRY).map(|()| (kind, parts)),
         Err(ErrorKind::QuotaExceeded) if work_left <= memory_left => Err(TOO_MUCH_WORK),
         Err(ErrorKind::QuotaExceeded | ErrorKind::StorageFull) => Err(TOO_MUCH_MEMORY),
         Err(ErrorKind::OutOfMemory) => Err(TOO_MANY_PAGES),
-        Ok(()) | Err(_) => Err(BAD_FORMAT),
+        Ok(_) | Err(_) => Err(BAD_FORMAT),
     }
+}
+
+fn unsupported(verb: &str, what: &str) -> Reply {
+    Reply::error(format!("ERR the payload {verb} {what}, which GTStore does not support"))
 }
 
 /// Gives a missing key its value. After an error the key may hold a part of it.

@@ -2,12 +2,14 @@
 
 use super::packed::{Entries, Packing};
 use super::reader::{Reader, STRING_STEPS};
-use super::{Part, Server, Take, Type, damaged, unsupported};
+use super::template::Names;
+use super::{Part, Server, TEMPLATE_VERSION, Take, Type, damaged, unsupported};
 use crate::kind::Kind;
 use std::io;
 
 const MODULE: u8 = 7;
 const ARRAY: u8 = 28;
+const PATH_HASH: u8 = 23;
 
 /// How a value type of the RDB format stores its elements.
 #[derive(Clone, Copy)]
@@ -22,12 +24,18 @@ enum Encoding {
     Quicklist,
     /// A count, then that many listpacks or single elements, each preceded by a tag.
     Quicklist2,
-    /// A listpack with an expiry time after each field's value. Released versions of Redis write the earliest expiry
-    /// before the listpack.
+    /// A listpack with an expiry time after each field's value, or after each member. Released versions of Redis write
+    /// the earliest expiry before the listpack.
     ExpiringListpack { has_earliest: bool },
     /// Like a plain hash, with an expiry time before each field. In released versions of Redis these times are relative
     /// to the earliest expiry.
     ExpiringTable { has_earliest: bool },
+    /// Like a plain set, with an expiry time before each member. At least one member has such a time.
+    ExpiringSet,
+    /// The values of a hash whose names are in a template, in a listpack or one by one.
+    Templated { names: Names, is_packed: bool },
+    /// A string as the positions of its set bits.
+    Bitmap,
     /// A stream, with the version of its encoding.
     Stream(u8),
 }
@@ -44,8 +52,8 @@ enum Shape {
 }
 
 /// The kind and encoding that an RDB type number stands for; `None` if the type has no kind here.
-fn of_type(server: Server, number: u8) -> Option<(Kind, Encoding)> {
-    use Encoding::{ExpiringListpack, ExpiringTable, Packed, Plain};
+fn of_type(server: Server, version: u16, number: u8) -> Option<(Kind, Encoding)> {
+    use Encoding::{ExpiringListpack, ExpiringTable, Packed, Plain, Templated};
     Some(match (server, number) {
         (_, 0) => (Kind::String, Encoding::Whole),
         (_, 1) => (Kind::List, Plain(Shape::Nothing)),
@@ -70,6 +78,14 @@ fn of_type(server: Server, number: u8) -> Option<(Kind, Encoding)> {
         (_, 19) => (Kind::Stream, Encoding::Stream(2)),
         (_, 21) => (Kind::Stream, Encoding::Stream(3)),
         (Server::Redis, 26 | 27) => (Kind::Stream, Encoding::Stream(number - 22)),
+        // Until a version gave them their meaning, these numbers stood for an experimental type.
+        (Server::Redis, 29..) if version < TEMPLATE_VERSION => return None,
+        (Server::Redis, 33..) if version == TEMPLATE_VERSION => return None,
+        (Server::Redis, 29 | 31) => (Kind::Hash, Templated { names: Names::Own, is_packed: number == 29 }),
+        (Server::Redis, 30 | 32) => (Kind::Hash, Templated { names: Names::Shared, is_packed: number == 30 }),
+        (Server::Redis, 33) => (Kind::String, Encoding::Bitmap),
+        (Server::Redis, 34) => (Kind::Set, ExpiringListpack { has_earliest: true }),
+        (Server::Redis, 35) => (Kind::Set, Encoding::ExpiringSet),
         (_, _) => return None,
     })
 }
@@ -77,24 +93,32 @@ fn of_type(server: Server, number: u8) -> Option<(Kind, Encoding)> {
 impl Reader<'_> {
     /// What a type number stands for. An unknown one is an error, since the end of its value cannot be found.
     pub(super) fn type_of(&self, number: u8) -> io::Result<Type> {
-        match (of_type(self.server, number), self.server, number) {
+        match (of_type(self.server, self.version, number), self.server, number) {
             (Some((kind, _)), _, _) => Ok(Type::Known(kind)),
             (None, _, MODULE) => Ok(Type::Foreign("data of a module")),
             (None, Server::Redis, ARRAY) => Ok(Type::Foreign("an array")),
+            (None, Server::Valkey, PATH_HASH) => Ok(Type::Foreign("a path hash")),
             (None, _, _) => Err(unsupported(format!("it has data of an unknown type ({number})"))),
         }
     }
 
     /// Reads a value whose type number has passed [`type_of`](Self::type_of).
     pub(super) fn value(&mut self, number: u8, take: Take<'_>) -> io::Result<()> {
-        let Some((kind, encoding)) = of_type(self.server, number) else {
-            return if number == MODULE { self.skip_module() } else { self.skip_array() };
+        let Some((kind, encoding)) = of_type(self.server, self.version, number) else {
+            return match number {
+                MODULE => self.skip_module(),
+                ARRAY => self.skip_array(),
+                _ => self.skip_path_hash(),
+            };
         };
         match encoding {
             Encoding::Whole => take(self.element(Shape::Nothing, None)?),
             Encoding::Plain(shape) => (0..self.length()?).try_for_each(|_| take(self.element(shape, None)?)),
             Encoding::Packed(packing) => self.packed(kind, packing, false, take),
             Encoding::Stream(version) => self.stream(version, take),
+            Encoding::Bitmap => take(self.bitmap()?.map_or(Part::TooLarge, Part::Plain)),
+            Encoding::Templated { names, is_packed } => self.templated(names, is_packed, take),
+            Encoding::ExpiringSet => take(Part::ExpiringMember).and_then(|()| self.skip_expiring_set()),
             Encoding::Quicklist => {
                 (0..self.length()?).try_for_each(|_| self.packed(kind, Packing::Ziplist, false, take))
             }
@@ -158,6 +182,7 @@ impl Reader<'_> {
                     let ms = if has_times { parsed(&entries.word()?)? } else { 0 };
                     Part::Field { name, value, expiry_ms: (ms > 0).then_some(ms) }
                 }
+                Kind::Set if has_times && parsed::<u64>(&entries.word()?)? > 0 => Part::ExpiringMember,
                 Kind::SortedSet => Part::Member { name, score: checked_score(parsed(&entries.word()?)?)? },
                 Kind::List | Kind::Set | Kind::String | Kind::PagedString | Kind::Stream => Part::Plain(name),
             })?;

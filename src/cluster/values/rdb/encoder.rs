@@ -65,7 +65,7 @@ impl Encoder {
             Part::Pending { consumer, id, delivered_ms, deliveries, .. } => {
                 self.stream.add_pending(consumer, *id, *delivered_ms, *deliveries);
             }
-            Part::TooLarge => self.count -= 1,
+            Part::TooLarge | Part::ExpiringMember => self.count -= 1,
         }
     }
 

@@ -6,13 +6,14 @@
 //! | file | owns |
 //! |---|---|
 //! | `reader` | lengths and strings, and the caps on them |
-//! | `collection`, `stream`, `packed` | the encodings of values that are read |
+//! | `collection`, `stream`, `template`, `bitmap`, `packed` | the encodings of values that are read |
 //! | `skip` | the ends of what is not read, such as the data of modules |
 //! | `encoder`, `stream_encoder` | the few encodings that are written |
 //! | `snapshot`, `payload` | what surrounds the values in a file, and in a payload |
 //!
 //! Input comes from outside. No count or length in it is trusted, and every loop consumes at least one byte.
 
+mod bitmap;
 mod collection;
 mod encoder;
 mod packed;
@@ -22,6 +23,7 @@ mod skip;
 pub mod snapshot;
 mod stream;
 mod stream_encoder;
+mod template;
 #[cfg(test)]
 mod tests;
 
@@ -34,7 +36,17 @@ use std::fmt;
 use std::io::{self, ErrorKind};
 use std::ops::RangeInclusive;
 
+/// The version of Redis 8.10, the first whose hashes have templates.
+const TEMPLATE_VERSION: u16 = 15;
+
 static CHECKSUM: Crc<u64, Table<16>> = Crc::<u64, Table<16>>::new(&CRC_64_REDIS);
+
+/// What is said of a set that has a [`Part::ExpiringMember`].
+pub const EXPIRING_SET: &str = "a set whose members expire";
+/// What is left out of a key that Redis' BLESS has marked.
+pub const EVICTION_MARK: &str = "a key's mark against eviction (BLESS)";
+/// What is left out of a stream to which XADD has added with IDMP.
+pub const PRODUCER_IDS: &str = "a stream's record of its idempotent producers (IDMP)";
 
 /// A program that writes RDB. Types from 22 on, and opcodes up to 243, mean different things in the two.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -74,6 +86,8 @@ pub enum Part {
     Pending { group: Bytes, consumer: Bytes, id: StreamId, delivered_ms: u64, deliveries: u64 },
     /// Stands for a part that is larger than any key can hold, and was skipped.
     TooLarge,
+    /// Stands for members of a set that have an expiry, which no key can hold. Redis writes them first.
+    ExpiringMember,
 }
 
 /// Takes the parts of a value. An error ends the reading.
@@ -95,11 +109,11 @@ impl Server {
         }
     }
 
-    /// The versions that are read. Those of Redis go from the first with a checksum to the one of Redis 8.8. Those of
-    /// Valkey are of its releases 9 and 10: earlier ones write the format of Redis 7.2.
+    /// The versions that are read. Those of Redis go from the first with a checksum to the one of Redis 8.12. Those of
+    /// Valkey begin with its release 9: earlier ones write the format of Redis 7.2.
     fn versions(self) -> RangeInclusive<u16> {
         match self {
-            Server::Redis => 5..=14,
+            Server::Redis => 5..=17,
             Server::Valkey => 80..=82,
         }
     }
@@ -116,7 +130,7 @@ impl Part {
             Part::Consumer { group, name, .. } | Part::Pending { group, consumer: name, .. } => {
                 group.len() + name.len()
             }
-            Part::Ids { .. } | Part::TooLarge => 0,
+            Part::Ids { .. } | Part::TooLarge | Part::ExpiringMember => 0,
         }
     }
 }

@@ -1,22 +1,28 @@
 //! Reads the lengths and strings of which all else in RDB consists, and counts the work that they cause.
 
+use super::template::Templates;
 use super::{CHECKSUM, Server, damaged};
 use crate::limits::RDB_PACKED_BYTES_MAX;
 use bytes::Bytes;
 use crc::{Digest, Table};
 use gtstore_protocol::limits::LARGE_COMMAND_BYTES_MAX;
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind, Read};
 
 /// Bytes of a string that are read at once. Memory grows with the bytes that arrive, not with the announced length.
 const PIECE_BYTES: u64 = 64 << 10;
 /// The work of decompressing one byte, in steps of about a nanosecond.
-const UNPACKED_BYTE_STEPS: usize = 4;
+pub(super) const UNPACKED_BYTE_STEPS: usize = 4;
 /// The work of making one string, in steps of about a nanosecond.
 pub(super) const STRING_STEPS: usize = 60;
 
 pub(super) struct Reader<'a> {
     input: &'a mut dyn Read,
     pub(super) server: Server,
+    pub(super) version: u16,
+    pub(super) templates: Templates,
+    /// What has been skipped that is no key and no part of a value, each as a noun.
+    pub(super) left_out: BTreeSet<String>,
     /// The checksum of all that has been read.
     pub(super) checksum: Digest<'static, u64, Table<16>>,
     /// The work that is still allowed, in steps of about a nanosecond. Compressed input can cause far more work than
@@ -32,8 +38,9 @@ enum Length {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(input: &'a mut dyn Read, server: Server, steps_left: usize) -> Self {
-        Self { input, server, checksum: CHECKSUM.digest(), steps_left }
+    pub(super) fn new(input: &'a mut dyn Read, server: Server, version: u16, steps_left: usize) -> Self {
+        let (templates, left_out) = Default::default();
+        Self { input, server, version, templates, left_out, checksum: CHECKSUM.digest(), steps_left }
     }
 
     /// Counts work that is about to be done. Fails with [`ErrorKind::QuotaExceeded`] if too little is left.

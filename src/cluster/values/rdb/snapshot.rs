@@ -2,9 +2,10 @@
 
 use super::encoder::{STREAM_VERSION, write_length, write_string};
 use super::reader::Reader;
-use super::{CHECKSUM, Encoded, Server, Take, Type, damaged, unsupported};
+use super::{CHECKSUM, EVICTION_MARK, Encoded, Server, Take, Type, damaged, unsupported};
 use bytes::Bytes;
 use crc::{Digest, Table};
+use gtstore_protocol::text::quoted;
 use std::io::{self, Read};
 
 const END: u8 = 0xff;
@@ -19,7 +20,6 @@ pub struct Snapshot<'a> {
     database: u64,
     /// The type number of the latest key, until its value has been read.
     unread: Option<u8>,
-    has_module_data: bool,
 }
 
 /// One item that is read from an RDB file.
@@ -29,8 +29,10 @@ pub enum Item {
     Key(Key),
     /// A fact about the server, such as its version.
     Fact { name: Bytes, value: Bytes },
-    /// A library of functions.
-    Library,
+    /// A library of functions, with its name in quotes.
+    Library(String),
+    /// Something else that no key can hold, and that was skipped. The text is a noun.
+    LeftOut(String),
     /// The server was taking over slots, and had only some of their keys.
     SlotImport,
 }
@@ -68,15 +70,16 @@ impl<'a> Snapshot<'a> {
     /// Here and in the other methods: [`io::ErrorKind::InvalidData`] if the snapshot is damaged,
     /// [`io::ErrorKind::Unsupported`] if it has an unknown version or type, or the error of `input`.
     pub fn open(input: &'a mut dyn Read) -> io::Result<Self> {
-        let mut reader = Reader::new(input, Server::Redis, usize::MAX);
+        let mut reader = Reader::new(input, Server::Redis, 0, usize::MAX);
         let header = reader.array::<9>()?;
         reader.server = server_of(&[&header[..], &[END]].concat()).ok_or_else(damaged)?;
         let name = reader.server.name();
         let version = String::from_utf8_lossy(&header[name.len()..]);
-        if !version.parse().is_ok_and(|version| reader.server.versions().contains(&version)) {
-            return Err(unsupported(format!("version {version:?} of {name} snapshots is not supported")));
-        }
-        Ok(Self { reader, database: 0, unread: None, has_module_data: false })
+        let known = version.parse().ok().filter(|version| reader.server.versions().contains(version));
+        reader.version = known.ok_or_else(|| {
+            unsupported(format!("version {version:?} of {name} snapshots is not supported"))
+        })?;
+        Ok(Self { reader, database: 0, unread: None })
     }
 
     /// The next item; `None` at the end, once the checksum has confirmed all before. An unread value is skipped.
@@ -87,7 +90,14 @@ impl<'a> Snapshot<'a> {
         self.read_value(&mut |_| Ok(()))?;
         let (file, mut expiry_ms) = (&mut self.reader, None);
         loop {
+            // An expiry belongs to the next key, and must not be forgotten on the way there.
+            if expiry_ms.is_none()
+                && let Some(what) = file.left_out.pop_first()
+            {
+                return Ok(Some(Item::LeftOut(what)));
+            }
             match file.array::<1>()?[0] {
+                END if expiry_ms.is_some() => return Err(damaged()),
                 END => {
                     // Redis writes 0 if checksums are turned off.
                     let valid = [0, file.checksum.clone().finalize()];
@@ -102,37 +112,27 @@ impl<'a> Snapshot<'a> {
                         (file.string()?.unwrap_or_default(), file.string()?.unwrap_or_default());
                     return Ok(Some(Item::Fact { name, value }));
                 }
-                0xf5 => return file.string().map(|_| Some(Item::Library)),
+                0xf5 => return Ok(Some(Item::Library(library_name(&file.string()?.unwrap_or_default())))),
                 // Sizes of tables and slots, and statistics for eviction.
                 0xfb => (0..2).try_for_each(|_| file.length().map(drop))?,
                 0xf4 => (0..3).try_for_each(|_| file.length().map(drop))?,
                 0xf9 => file.skip(1)?,
                 0xf8 => file.length().map(drop)?,
-                // Auxiliary data that a module stores outside its keys.
-                0xf7 => {
-                    file.skip_module()?;
-                    self.has_module_data = true;
-                }
-                KEY_METADATA if file.server == Server::Redis => {
-                    file.skip_key_metadata()?;
-                    self.has_module_data = true;
-                }
+                0xf7 => file.skip_module_state()?,
+                0xf2 if file.server == Server::Redis => file.shared_template()?,
+                0xf2 => return Err(unsupported("it has commands between its keys".into())),
+                0xf1 if file.server == Server::Redis => _ = file.left_out.insert(EVICTION_MARK.into()),
+                KEY_METADATA if file.server == Server::Redis => file.skip_key_metadata()?,
                 KEY_METADATA => return file.skip_slot_import().map(|()| Some(Item::SlotImport)),
                 number => {
+                    let value_type = file.type_of(number)?;
                     let name =
                         file.string()?.ok_or_else(|| unsupported("it has a key of many megabytes".into()))?;
-                    let value_type = file.type_of(number)?;
                     self.unread = Some(number);
                     return Ok(Some(Item::Key(Key { database: self.database, name, expiry_ms, value_type })));
                 }
             }
         }
-    }
-
-    /// Whether data has been skipped that modules keep outside their own keys, such as the definition of an index.
-    #[must_use]
-    pub fn has_module_data(&self) -> bool {
-        self.has_module_data
     }
 
     /// Reads the value of the latest key.
@@ -142,6 +142,12 @@ impl<'a> Snapshot<'a> {
     pub fn read_value(&mut self, take: Take<'_>) -> io::Result<()> {
         self.unread.take().map_or(Ok(()), |number| self.reader.value(number, take))
     }
+}
+
+/// The name in a library's first line, such as `#!lua name=shop`.
+fn library_name(code: &[u8]) -> String {
+    let line = code.split(|&byte| byte == b'\n').next().unwrap_or_default();
+    quoted(line.split(u8::is_ascii_whitespace).find_map(|word| word.strip_prefix(b"name=")).unwrap_or(line))
 }
 
 impl SnapshotWriter {

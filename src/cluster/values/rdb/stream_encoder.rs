@@ -194,7 +194,7 @@ impl Listpack {
         self.bytes.extend(data);
         let length = head.len() + data.len();
         // The number of bytes that encode `length`. If `length` is the highest that fits into those bytes, such as
-        // 16,383, Redis 7.0 expects one byte more. Later releases do not, so no encoding of such a length suits both.
+        // 16,383, Redis 7.0 and 8.12 expect one byte more. Redis 8.8.0 and Valkey 9 do not, so none suits all.
         let width = length.ilog2() as usize / 7 + 1;
         let digit = |at: usize| (length >> (7 * at)) as u8 & 0x7f | if at + 1 == width { 0 } else { 0x80 };
         self.bytes.extend((0..width).rev().map(digit));

@@ -6,7 +6,9 @@ use super::snapshot::{Item, Snapshot, SnapshotWriter};
 use super::*;
 use crate::call::Call;
 use crate::commands::{TOO_MUCH_WORK, View};
+use crate::pages::{Page, PageCache, Pages};
 use crate::reply::Reply;
+use crate::step::StepLimits;
 use gtstore_protocol::limits::VALUE_BYTES_MAX;
 use gtstore_protocol::ring::Level;
 use proptest::collection::vec;
@@ -29,6 +31,29 @@ const VALUES: [(&str, &str); 8] = [
          XREADGROUP GROUP g ann COUNT 2 STREAMS k >|XCLAIM k g bob 0 2-0 RETRYCOUNT 7|XDEL k 1-9",
         "XINFO STREAM FULL",
     ),
+];
+
+/// What Redis 8.12 has dumped, without the footers: hashes with templates, a compressed bitmap, a set whose member no
+/// longer expires, and two sets whose members do.
+const RECENT: [(&[u8], &str, &str); 6] = [
+    (
+        b"\x1d\0\r\r\0\0\0\x02\0\x81a\x02\x81b\x02\xff\x0e\x0e\0\0\0\x03\0\0\x01\x81x\x02\x01\x01\xff",
+        "HSET k a x b 1",
+        "OK",
+    ),
+    (b"\x1f\0\r\r\0\0\0\x02\0\x81a\x02\x81b\x02\xff\x06longer\xc0\x02", "HSET k a longer b 2", "OK"),
+    (
+        b"!\x02\xc3\x1d$\x01\x01\0\xe0\x01\0\x04:0\0\0\x01`\x0e\x02\x03\0\x10 \x07\x07\x01\0\x07\0\n\0\x0f\0",
+        "SET k A!",
+        "OK",
+    ),
+    (b"\x22\0\0\0\0\0\0\0\0\x0c\x0c\0\0\0\x02\0\x81x\x02\0\x01\xff", "SADD k x", "OK"),
+    (
+        b"\x22\0\xd8\xc3,\xbb\x03\0\0\x19\x19\0\0\0\x04\0\x81y\x02\xf4\0\xd8\xc3,\xbb\x03\0\0\t\x81x\x02\0\x01\xff",
+        "SET k old",
+        EXPIRING_SET,
+    ),
+    (b"\x23\0\xd8\xc3,\xbb\x03\0\0\x02\x01\x01y\0\x01x", "SET k old", EXPIRING_SET),
 ];
 
 fn words(line: &str) -> Vec<Bytes> {
@@ -178,6 +203,63 @@ fn dump_and_restore_wait_for_level_eleven() {
     }
 }
 
+#[test]
+fn the_encodings_of_redis_8_12_are_restored_or_named() {
+    for (value, same, wanted) in RECENT {
+        let (mut view, mut payload) = (view_after("SET k old"), payload::seal(value, 17));
+        for _ in ["with a checksum", "without"] {
+            let reply = restore(&mut view, "RESTORE k 0 * REPLACE", &payload);
+            assert!(format!("{reply:?}").contains(wanted), "{same}: {reply:?}");
+            assert_eq!(run(&mut view, "DUMP k"), Reply::Bulk(dump_after(same)));
+            payload[value.len() + 2..].fill(0);
+        }
+        assert_eq!(restore(&mut view, "RESTORE older 0 *", &payload::seal(value, 14)), BAD_FORMAT);
+    }
+    // The bitmap has a bit beyond its length, and the hash refers to a snapshot's template.
+    for value in [&[b"!\x01", &RECENT[2].0[2..]].concat()[..], b"\x20\0\x01v"] {
+        assert_eq!(
+            restore(&mut view_after("SET k v"), "RESTORE m 0 *", &payload::seal(value, 17)),
+            BAD_FORMAT
+        );
+    }
+}
+
+#[test]
+fn a_recent_payload_waits_for_level_thirteen_and_loses_nothing() {
+    struct AtLevel(Level);
+    impl Pages for AtLevel {
+        fn get(&self, _: &[u8]) -> Page {
+            Page::Missing
+        }
+
+        fn new_id(&self) -> u64 {
+            0
+        }
+
+        fn page_bytes(&self) -> usize {
+            usize::MAX
+        }
+
+        fn limits(&self) -> StepLimits {
+            StepLimits::short(self.0)
+        }
+    }
+    let attached = b"\xf3\x01meta\0\0\x01v";
+    for (level, value, version, wanted) in [
+        (Level::TWELVE, &b"\0\x01v"[..], 15, "upgrade --finish"),
+        (Level::THIRTEEN, b"\0\x01v", 15, "OK"),
+        (Level::THIRTEEN, attached, 15, "a module"),
+        (Level::THIRTEEN, attached, 14, "OK"),
+    ] {
+        let pages = AtLevel(level);
+        let page_cache = PageCache::new(&pages);
+        let mut view = View::new(NOW_MS, 1, VALUE_BYTES_MAX).with_page_cache(Some(&page_cache));
+        let reply = restore(&mut view, "RESTORE k 0 *", &payload::seal(value, version));
+        assert!(format!("{reply:?}").contains(wanted), "{level}: {reply:?}");
+        assert_eq!(view.over_limit().is_some(), level == Level::TWELVE);
+    }
+}
+
 fn any_bytes() -> impl Strategy<Value = Bytes> {
     let lengths = proptest::sample::select(vec![0, 1, 63, 64, 125, 126, 4095, 4096, 16_377, 16_378, 16_384]);
     (lengths, any::<u8>()).prop_map(|(length, byte)| vec![byte; length].into())
@@ -224,15 +306,16 @@ proptest! {
 
     #[test]
     fn a_damaged_payload_is_refused_or_gives_a_value_that_can_be_dumped_and_restored(
-        (value, edits) in (0..VALUES.len(), vec(any::<(usize, u8)>(), 1..4)),
+        (value, edits) in (0..VALUES.len() + RECENT.len(), vec(any::<(usize, u8)>(), 1..4)),
     ) {
-        let payload = dump_after(VALUES[value].0);
+        let recent = || payload::seal(RECENT[value - VALUES.len()].0, 17).into();
+        let payload = VALUES.get(value).map_or_else(recent, |(lines, _)| dump_after(lines));
         let mut bytes = payload[..payload.len() - 10].to_vec();
         for (at, byte) in edits {
             bytes[at % (payload.len() - 10)] = byte;
         }
         let mut view = view_after("SET k old");
-        if restore(&mut view, "RESTORE k 0 * REPLACE", &payload::seal(&bytes, 12)) != Reply::OK {
+        if restore(&mut view, "RESTORE k 0 * REPLACE", &payload::seal(&bytes, 17)) != Reply::OK {
             prop_assert_eq!(view.take_changes().count(), 0);
         } else if let Reply::Bulk(again) = run(&mut view, "DUMP k") {
             prop_assert_eq!(restore(&mut view, "RESTORE copy 0 *", &again), Reply::OK);

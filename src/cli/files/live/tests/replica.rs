@@ -127,7 +127,8 @@ impl World {
         while replica.queued_keys() > 0 || replica.doubtful().next().is_some() {
             self.drain(replica);
             for name in Vec::from_iter(replica.doubtful().cloned()) {
-                let commands = values::fetched(&name, self.master.dump(&name.key), ROOM);
+                let commands =
+                    values::fetched(&name, self.master.dump(&name.key), ROOM, &mut Default::default());
                 replica.refresh(self.offset, &name, commands.clone().unwrap_or_default());
                 commands.err().into_iter().for_each(|why| replica.reject(&name, why));
                 self.fetched += 1;
@@ -219,7 +220,12 @@ fn a_stream_whose_pending_entry_cannot_be_restored_is_reported() {
             world.write(line);
         }
         let name = Name { database: 0, key: "x".into() };
-        let commands = values::fetched(&name, world.master.dump(&name.key), Room { level, ..ROOM });
+        let commands = values::fetched(
+            &name,
+            world.master.dump(&name.key),
+            Room { level, ..ROOM },
+            &mut Default::default(),
+        );
         replica.refresh(world.offset, &name, commands.unwrap());
         world.drain(&mut replica);
         assert_eq!(Vec::from_iter(replica.take_rejected().into_iter().map(|(_, why)| why)), rejected);

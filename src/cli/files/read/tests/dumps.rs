@@ -113,11 +113,64 @@ fn a_key_of_any_other_type_fails_alone() {
         let told = piped(snapshot_around(header, &[&[kind], b"\x01k", &value.concat()]));
         assert_eq!(told.says("record 2: \"k\" is ").pairs(), "a=1|b=2", "type {kind}");
     }
-    piped(snapshot_around("REDIS0012", &[b"\xf7\x81", TIME, TAGGED])).is("a=1|b=2").says("modules");
-    piped(snapshot_around("REDIS0013", &[b"\xf3\x01meta", TAGGED])).is("a=1|b=2").says("modules");
     piped(snapshot_around("VALKEY080", &[b"\xf3\x01j\x01\0\x05"])).is("a=1|b=2").says("Valkey").says("slots");
     piped(snapshot_around("VALKEY080", &[b"\x19\x01k"])).is_refused("unknown type (25)");
     piped(snapshot_around("VALKEY099", &[])).is_refused("of Valkey snapshots is not supported");
+}
+
+#[test]
+fn what_is_skipped_beside_the_keys_is_named_and_counts_as_left_out() {
+    const MODULE: &[u8] = b"\xf7\x81\x7e\xdf\xe2\x9d\xd7\xb1\xd0\x01\x02\x01";
+    let skipped: [(&[&[u8]], &str); 4] = [
+        (&[MODULE, b"\x02\x01\x05\x01s\0"], "a module (ft_index0)"),
+        (&[b"\xf3\x01meta\x05\x01s\0"], "a module has attached"),
+        (&[b"\xf5\x11#!lua name=shop\nf"], "library \"shop\""),
+        (&[b"\xf1"], "mark against eviction"),
+    ];
+    for (between, name) in skipped {
+        assert!(piped(snapshot_around("REDIS0017", between)).is("a=1|b=2").says(name).has_left_out);
+    }
+    let unused = piped(snapshot_around("REDIS0017", &[MODULE, b"\x02\0\0"]));
+    assert!(!unused.is("a=1|b=2").has_left_out);
+}
+
+#[test]
+fn a_snapshot_of_redis_8_12_is_read() {
+    let file = b"524544495330303137fa0972656469732d76657206382e31322e32fa0a72656469732d62697473c040fa056374696d65c23b49\
+        426bfa08757365642d6d656dc260a41000fa08616f662d62617365c000f2000201610162fe00fb070123046d616e7900d8c32cbb030000\
+        0201017900017820056c6172676500066c6f6e676572c00221046269747302c31d24010100e00100043a30000001600e02030010200707\
+        010007000a000f00fc00d8c32cbb030000f100046b6570740176220463616c6d00000000000000000c0c00000002008178020001ff1e05\
+        736d616c6c0e0e000000030000018178020101ff220366657700d8c32cbb03000019190000000400817902f400d8c32cbb030000098178\
+        020001ffff63cb2d47b2306290";
+    let told = piped(gtstore_protocol::text::from_hex(file).unwrap());
+    assert_eq!(told.pairs(), "large=hash[a:longer,b:2]|bits=A!|kept=v|calm=set[x]|small=hash[a:x,b:1]");
+    told.says("\"many\" is a set whose members expire")
+        .says("\"few\" is a set whose")
+        .says("against eviction");
+    assert!(told.lifetimes()[2].is_some(), "the mark stands between the key and its expiry");
+    piped(snapshot_around("REDIS0018", &[])).is_refused("gtstore import redis://HOST");
+}
+
+#[test]
+fn the_compressed_snapshots_of_valkey_9_2_are_read_and_checked() {
+    const KEYS: &str = "56414c4b4559303831fa0a76616c6b65792d76657205392e322e32fa0a72656469732d62697473c040fa056374696d\
+        65c23b49426bfa08757365642d6d656dc2MEMORYfa08616f662d62617365c000fe00fb0200000161c00117017001047061746801016601\
+        76ff0000000000000000";
+    for (codec, head, memory, tail) in [
+        ("LZ4", "5643530101000104224d185440ae71000080", "584c1900", "739f000900000000739f0009"),
+        ("zstd", "5643530102000128b52ffd0458890300", "a8424e00", "497b335f"),
+    ] {
+        let hex = [head, &KEYS.replace("MEMORY", memory), tail].concat();
+        let mut file = gtstore_protocol::text::from_hex(hex.as_bytes()).unwrap();
+        assert_eq!(piped(&file).says(codec).says("\"p\" is a path hash").pairs(), "a=1");
+        piped(&file[..file.len() - 1]).is_refused("cut short");
+        piped([&file[..], b"*1\r\n$4\r\nPING\r\n"].concat()).is_refused("damaged");
+        // The snapshot itself has no checksum.
+        file[40] ^= 1;
+        piped(&file).is_refused("damaged");
+    }
+    piped(b"VCS\x01\x03\0\x01").is_refused("a snapshot of Valkey");
+    piped(snapshot_around("VALKEY081", &[b"\xf2*1\r\n"])).is_refused("commands between its keys");
 }
 
 #[test]

@@ -219,6 +219,8 @@ fn a_wrong_line_of_json_fails_alone_and_with_its_reason() {
         (r#"{"key":"k","value":"v","expires_ms":-1}"#, "milliseconds since 1970"),
         (r#"{"key":"k","value":"v","expires_ms":1900000000}"#, "seems to be in seconds"),
         (r#"{"key":"k","value":"v","expireat":1900000000000}"#, "seems to be in milliseconds"),
+        (r#"{"key":"k","value":"v","expireat":1900000000000.0}"#, "seems to be in milliseconds"),
+        (r#"{"key":"k","value":"v","expires_ms":"4.10244E+12"}"#, "milliseconds since 1970"),
         (r#"{"key":"k","value":"v","ttl":"1h"}"#, "number of seconds"),
     ] {
         let told = piped(format!("{line}\n{{\"key\":\"a\",\"value\":\"1\"}}\n"));
@@ -265,11 +267,11 @@ fn the_encodings_of_windows_are_converted_and_others_must_be_named() {
 
 #[test]
 fn compressed_files_are_read_to_their_last_member_and_checked() {
-    for compression in [Compression::Gzip, Compression::Zstd] {
+    for (compression, name) in [(Compression::Gzip, "gzip"), (Compression::Zstd, "zstd")] {
         let joined =
             [packed(b"a\t1\n", compression), packed(b"", compression), packed(b"b\t2\n", compression)]
                 .concat();
-        piped(&joined).is("a=1|b=2").says(compression.name());
+        piped(&joined).is("a=1|b=2").says(name);
         piped(&joined[..joined.len() - 1]).is_refused("cut short");
         let mut damaged = joined.clone();
         *damaged.last_mut().unwrap() ^= 1;
