@@ -216,6 +216,10 @@ macro_rules! with_feature_bugs {
         NameWithoutMajority,
         /// Keyspace events are sent although their proposal has failed.
         NotifyUndecided,
+        /// A leader tells nobody that it has dropped the keyspace events of a failed proposal.
+        DropEventsInSilence,
+        /// The subscribers of keyspace events stay connected when another node fails.
+        ListenPastFailure,
         /// An erasure rewrites the logs while its keys' tombstones are still there.
         SealBeforeReaped,
         /// An erasure rewrites the logs without waiting until the records of earlier transactions, which may contain

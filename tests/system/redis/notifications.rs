@@ -35,8 +35,10 @@ fn the_setting_reaches_all_nodes_and_keys_that_nobody_reads_are_reported_when_th
         let mut client = Client::of(&mut cluster.nodes[at]);
         wait_until("the setting", || client.ask(SETTING).contains("gxE").then_some(()));
     }
-    // Events in flight may be lost while sectors move.
+    // The failure has closed the subscriber, and so may the changes of leaders while sectors move.
     cluster.settle();
+    let mut subscriber = Client::of(&mut cluster.nodes[2]);
+    subscriber.ask("PSUBSCRIBE __keyevent@0__:*");
     let mut client = Client::of(&mut cluster.nodes[0]);
     (0..40).for_each(|at| assert_eq!(client.ask(&format!("SET key{at} 1 PX 50")), "OK"));
     let mut expired = std::collections::BTreeSet::new();

@@ -65,7 +65,8 @@ pub fn run_channels(seed: u64, planted: Planted) -> Result<(), String> {
     run.weather.spares.extend(nodes.last());
     run.heal(nodes.len())?;
     run.work(STORM_US / 4)?;
-    insist(!run.clients.has_closed(&run.world), || "a subscriber was closed in fair weather".to_owned())?;
+    let has_closed = run.clients.has_closed(&run.world) || run.counters.has_closed(&run.world);
+    insist(!has_closed, || "a subscriber was closed in fair weather".to_owned())?;
     for _ in 0..STORMS {
         (run.world.climate, run.is_stormy) = (storm, true);
         run.weather.schedule(&mut run.world);

@@ -83,7 +83,7 @@ const SCENARIOS: [(&str, &str); 20] = [
     (
         "channels",
         "Publish and subscribe under faults. No message may come twice or out of order, and a subscriber that stays \
-         connected may miss only those of nodes that have ended.",
+         connected may miss only those of nodes that have ended, and no keyspace event.",
     ),
     (
         "troubles",

@@ -7,7 +7,7 @@ use crate::base::Base;
 use crate::limits::{CHANNELS_WAIT_MS, SURVEY_WAIT_MS};
 use bytes::Bytes;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::Instant;
+use gtstore_protocol::types::{Incarnation, Instant};
 use gtstore_protocol::wire::local::ChannelEvent;
 use gtstore_protocol::wire::peer::{Item, Receipt};
 
@@ -24,6 +24,9 @@ pub(super) struct Link {
     /// The surveys that wait for the peer. They are given up sooner than the operations in `asked`.
     pub(super) surveyed: Queue,
     late: Option<Late>,
+    /// The peer's incarnation at the last look, and whether it was known to be down then.
+    pub(super) life: Option<Incarnation>,
+    pub(super) is_down: bool,
 }
 
 /// Subscriptions that were confirmed to their clients before the peer had acknowledged them. They may have missed

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | `outbound`, `inbound` | the two ends of a stream |
 //! | `link` | all that is kept for one node |
-//! | `notices` | keyspace notifications, and their setting |
+//! | `notices` | keyspace notifications, their setting, and their loss |
 //! | `waits` | the port's orders that wait for nodes |
 
 mod inbound;
@@ -81,6 +81,7 @@ impl Channels {
                 ChannelOrder::Send { ticket, item } => self.send(ticket, item, env),
                 ChannelOrder::Survey { ticket, question } => self.survey(ticket, &question, env),
                 ChannelOrder::Listen { ticket, filter } => {
+                    self.notice_failed_peers(env);
                     self.interest.filter = filter;
                     self.tell(ticket, env);
                 }
@@ -135,6 +136,7 @@ impl Channels {
             link.outbound.tick(now, hears(node, env) && !env.is_sending_to(node));
         }
         self.notice_missed_messages(env);
+        self.notice_failed_peers(env);
         self.flush(env);
     }
 
@@ -208,7 +210,8 @@ impl Channels {
 
     /// Queues an item for the nodes that it may concern.
     fn send(&mut self, ticket: Option<u64>, mut item: Item, env: &Env) {
-        let (now, is_message, mut nodes) = (env.now(), matches!(item, Item::Message(_)), 0);
+        let (now, mut nodes) = (env.now(), 0);
+        let is_message = matches!(item, Item::Message(_) | Item::LostEvents);
         self.published_at = is_message.then_some(now).or(self.published_at);
         let only = if let Item::Invalidation(it) = &item { Some(it.node) } else { None };
         let is_meant = |node| only.is_none_or(|only| node != HERE && (only == node || only == NodeId(0)));
@@ -257,8 +260,13 @@ impl Channels {
         if self.epoch.replace(epoch) == Some(epoch) {
             return;
         }
+        let mut has_lost_peer = false;
         for (_, mut link) in self.links.extract_if(.., |&node, _| node != HERE && !env.peers.is_peer(node)) {
             link.give_up(env.now(), false, &mut self.waits);
+            has_lost_peer |= !link.is_down;
+        }
+        if has_lost_peer {
+            self.doubt_events(env);
         }
         let filter_version = (!self.interest.filter.is_empty()).then_some(self.interest.version);
         for node in env.peers.all().chain([HERE]) {
@@ -279,15 +287,20 @@ impl Channels {
         if env.has_left() && !self.interest.filter.is_empty() {
             self.waits.events.push(ChannelEvent::Missed { from: Instant(0), to: env.now() });
         }
-        let (now, reached) = (env.now(), 1 + env.peers.all().filter(|&peer| env.reaches(peer)).count());
+        let now = env.now();
         let lacks_publisher = !self.interest.filter.is_empty()
-            && (2 * reached < self.links.len()
+            && (2 * reached(env) < self.links.len()
                 || env.peers.all().any(|it| env.peers.health(it) == Health::CutOff));
         self.unreached_since = lacks_publisher.then(|| self.unreached_since.unwrap_or(now));
         if let Some(to) = self.unreached_since.take_if(|since| since.after_ms(CHANNELS_KEPT_MS) <= now) {
             self.waits.events.push(ChannelEvent::Missed { from: Instant(0), to });
         }
     }
+}
+
+/// How many members this node reaches, itself included.
+fn reached(env: &Env) -> usize {
+    1 + env.peers.all().filter(|&peer| env.reaches(peer)).count()
 }
 
 fn hears(node: NodeId, env: &Env) -> bool {

@@ -1,8 +1,12 @@
-//! Keyspace notifications: the setting that the nodes pass to each other, and the messages for committed events.
+//! Keyspace notifications: the setting that the nodes pass to each other, the messages for committed events, and the
+//! notice that some may be lost.
 
-use super::Channels;
+use super::{Channels, HERE, reached};
 use crate::env::Env;
 use bytes::Bytes;
+use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::ring::Level;
+use gtstore_protocol::types::Health;
 use gtstore_protocol::wire::peer::{Audience, Item, Notify, Publication};
 use gtstore_values::events::Classes;
 use gtstore_values::register::is_reserved;
@@ -42,8 +46,39 @@ impl Channels {
         if !env.base.events.is_empty() {
             self.publish_events(env);
         }
+        if std::mem::take(&mut env.base.has_lost_events) && env.base.view.level() >= Level::THIRTEEN {
+            self.follow_table(env);
+            self.send(None, Item::LostEvents, env);
+            self.flush(env);
+        }
         if env.base.listeners.is_missed.take() {
             self.gather_listeners(env);
+        }
+    }
+
+    /// Looks for peers that have gone down or restarted since the last look. Any of them may have led some keys, and
+    /// then had the only copy of their notifications.
+    pub(super) fn notice_failed_peers(&mut self, env: &Env) {
+        // To a node that is cut off, peers that still serve look down too.
+        let (can_tell, mut has_failed) = (2 * reached(env) >= self.links.len(), false);
+        for (&node, link) in self.links.iter_mut().filter(|(node, _)| **node != HERE) {
+            let life = env.peers.life_of(node).or(link.life);
+            let is_down = can_tell && env.peers.health(node) == Health::Down;
+            has_failed |= !link.is_down && (is_down || (link.life.is_some() && link.life != life));
+            (link.life, link.is_down) = (life, is_down);
+        }
+        if has_failed {
+            self.doubt_events(env);
+        }
+    }
+
+    /// Has the Redis port close this node's subscribers of keyspace notifications.
+    pub(super) fn doubt_events(&mut self, env: &Env) {
+        let is_heard = env.base.classes.is_on() && !self.interest.filter.is_empty();
+        if let Some(link) = self.links.get_mut(&HERE).filter(|_| is_heard)
+            && !env.is_planted(Mutant::ListenPastFailure)
+        {
+            link.outbound.push(env.now(), Item::LostEvents, env.base.options.budget);
         }
     }
 

@@ -143,7 +143,7 @@ impl Outbound {
     fn drop_first(&mut self) {
         let is_missed = |item: &Item| match item {
             Item::Invalidation(invalidation) => invalidation.is_total || !invalidation.keys.is_empty(),
-            other => matches!(other, Item::Message(_)),
+            other => matches!(other, Item::Message(_) | Item::LostEvents),
         };
         if let Some((at, _)) = self.pop().filter(|(_, item)| is_missed(item)) {
             (self.dropped_at, self.is_drop_sent) = (Some(at), false);

@@ -67,6 +67,8 @@ pub enum Item {
     Survey(Survey),
     /// Needs level 12. The answer is [`Tally::Counts`], with the node's id if the node has the connection.
     Invalidation(Invalidation),
+    /// Says that some changes may have had no keyspace notification. It needs level 13.
+    LostEvents,
 }
 
 /// What a survey asks. Only the Redis ports know its meaning.
@@ -171,6 +173,7 @@ impl Item {
                 Self::Names { pattern, .. } => pattern.as_ref().map_or(0, Bytes::len),
                 Self::Counts { names, .. } => names.iter().map(|name| ITEM_OVERHEAD_BYTES + name.len()).sum(),
                 Self::Survey(question) => question.bytes(),
+                Self::LostEvents => 0,
                 Self::Invalidation(Invalidation { user, keys, .. }) => {
                     user.len() + keys.iter().map(|key| ITEM_OVERHEAD_BYTES + key.len()).sum::<usize>()
                 }
@@ -205,6 +208,7 @@ enums! {
         3 => Counts { topic, names: List<ENTRIES_MAX, Name> },
         4 => Survey(question),
         5 => Invalidation(invalidation),
+        6 => LostEvents,
     }
     Audience, "audience" {
         1 => All,

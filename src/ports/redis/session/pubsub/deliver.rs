@@ -2,6 +2,7 @@
 //! a query of PUBSUB.
 
 use super::registry::{Name, Registry};
+use super::subscriber::Subscriber;
 use crate::limits::{REDIS_DELIVERY_STEPS_PER_TURN, REDIS_DELIVERY_STEPS_PER_VISIT, REDIS_MATCH_STEPS_MAX};
 use crate::redis::resp::{encode, encode_push};
 use crate::redis::session::activity::Metrics;
@@ -65,6 +66,10 @@ impl Delivery {
                 self.steps += names.len() * REDIS_DELIVERY_STEPS_PER_VISIT;
                 let count = |name| registry.subscribers(*topic, name).map_or(0, BTreeSet::len) as u32;
                 Tally::Counts(names.iter().map(count).collect())
+            }
+            Item::LostEvents => {
+                readers.end_missed(Instant(0), published, Subscriber::may_hear_events);
+                Tally::Counts(Vec::new())
             }
             // The sessions take it from the hub, and answer it.
             Item::Survey(_) => return None,
@@ -226,13 +231,13 @@ impl Readers<'_> {
         }
     }
 
-    /// Closes the subscribers that may have missed a message between `from` and `to`. They get no error reply, because
-    /// clients subscribe again only after a lost connection.
-    pub(super) fn end_missed(&mut self, from: Instant, to: Instant) {
+    /// Closes the subscribers of one sort that may have missed a message between `from` and `to`. They get no error
+    /// reply, because clients subscribe again only after a lost connection.
+    pub(super) fn end_missed(&mut self, from: Instant, to: Instant, is_meant: fn(&Subscriber) -> bool) {
         let mut count = 0;
         for session in self.sessions.values_mut().filter(|it| it.stage == Stage::Open && !it.is_sentinel) {
             let (first, latest) = session.subscriber.subscribed;
-            if session.subscriber.is_subscribed() && from <= latest && first <= to {
+            if from <= latest && first <= to && is_meant(&session.subscriber) {
                 session.stage = Stage::Ended;
                 session.touch(self.touched);
                 count += 1;

@@ -243,7 +243,7 @@ impl Hub {
                     self.orders.push(ChannelOrder::Answer(*origin, tally));
                 }
                 ChannelEvent::Missed { from, to } => {
-                    readers.end_missed(*from, *to);
+                    readers.end_missed(*from, *to, Subscriber::is_subscribed);
                     targets.on_missed(readers);
                 }
                 ChannelEvent::Done { .. } => {}
@@ -382,7 +382,7 @@ fn checked(item: Item) -> Result<Item, Reply> {
         Item::Message(message) => checked_name(&message.channel)?,
         Item::Names { pattern, .. } => pattern.iter().try_for_each(checked_name)?,
         Item::Counts { names, .. } => names.iter().try_for_each(checked_name)?,
-        Item::Survey(_) | Item::Invalidation(_) => {}
+        Item::Survey(_) | Item::Invalidation(_) | Item::LostEvents => {}
     }
     match item.bytes() <= ITEM_BYTES_MAX {
         true => Ok(item),

@@ -6,6 +6,7 @@ use crate::redis::resp::Protocol;
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::types::Instant;
 use gtstore_protocol::wire::peer::Topic;
+use gtstore_values::commands::glob;
 
 #[derive(Debug, Default)]
 pub(in crate::redis::session) struct Subscriber {
@@ -34,6 +35,16 @@ impl Subscriber {
     #[inline]
     pub(in crate::redis::session) fn is_subscribed(&self) -> bool {
         self.subscriptions.bytes > 0
+    }
+
+    /// Whether a subscription may match the channel of a keyspace notification.
+    pub(super) fn may_hear_events(&self) -> bool {
+        const PREFIX: &[u8] = b"__key";
+        self.subscriptions.all().any(|(topic, name)| match topic {
+            Topic::Channel => name.starts_with(PREFIX),
+            Topic::Pattern => glob::plain_prefix(name).iter().zip(PREFIX).all(|(one, other)| one == other),
+            Topic::ShardChannel => false,
+        })
     }
 
     /// Whether the session accepts only the commands of a subscriber. In RESP2, a client cannot tell other replies from

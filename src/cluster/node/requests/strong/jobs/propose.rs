@@ -120,7 +120,7 @@ impl Leader {
     }
 
     /// Publishes the keyspace notifications of the changes that are now committed. A change that has failed may still
-    /// be chosen in a later term, but its notifications are lost.
+    /// be chosen in a later term, without its notifications, so their subscribers are closed.
     fn pass_events(&mut self, id: FlightId, decision: &Decision, env: &mut Env) {
         let Flight { kind, keyspace, ref mut events, .. } = self.flights[id];
         let Some(table) = env.table().cloned() else { return };
@@ -129,8 +129,10 @@ impl Leader {
                 || (kind == Kind::Accept && !decision.has_failed_in(table.sector_of(&key)))
                 || env.is_planted(Mutant::NotifyUndecided);
             env.traffic.keys.expired += u64::from(is_committed && event == Event::EXPIRED);
-            if is_committed && env.base.classes.sends(event) {
-                env.base.events.push((keyspace, key, event));
+            match env.base.classes.sends(event) {
+                true if is_committed => env.base.events.push((keyspace, key, event)),
+                true => env.base.has_lost_events = !env.is_planted(Mutant::DropEventsInSilence),
+                false => {}
             }
         }
     }
