@@ -352,7 +352,7 @@ impl Stage {
             Job::Abandon => return,
             Job::Script(..) | Job::Failover(..) => Outcome::Reply(Reply::Nil),
             Job::Watch(..) => Outcome::Watched(Vec::new()),
-            Job::Exec(calls, _) => {
+            Job::Exec { calls, .. } => {
                 Outcome::Reply(Reply::Array(calls.iter().map(|it| self.run(&it.call)).collect()))
             }
         };

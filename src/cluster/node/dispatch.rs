@@ -421,6 +421,7 @@ impl Node {
                 }
             }
             ClusterReply::Posted(receipt) => self.channels.on_receipt(from, receipt, &mut self.env),
+            ClusterReply::Announced(announcement) => self.env.hear_announcement(announcement),
             ClusterReply::RedisAddr(redis) => {
                 self.env.peers.note_redis_ports(from, RedisPorts { redis, sentinel: None }, Told::RedisPort);
             }

@@ -26,6 +26,8 @@ pub struct Listeners {
     pub filters: Vec<Bytes>,
     /// The epoch of the table whose members have all reported their filters.
     pub complete_in: Option<Epoch>,
+    /// Whether any member has a subscriber. This is kept up to date even before a script has published.
+    pub has_any: bool,
     /// Whether a script has found the filters incomplete in this turn.
     pub is_missed: Cell<bool>,
 }

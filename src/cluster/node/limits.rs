@@ -628,6 +628,9 @@ pub(crate) const CHANNELS_WAIT_MS: u64 = 1000;
 /// Longest wait of a survey, such as that of INFO, for a node that answers probes, in milliseconds. Health checks send
 /// INFO, often with a timeout of a second, and a command may have to wait for two rounds.
 pub(crate) const SURVEY_WAIT_MS: u64 = 400;
+/// Longest wait of a subscriber's reply for the messages of an announced batch, in milliseconds. Their node may have
+/// died, and the subscriber may be a health check.
+pub const ANNOUNCED_WAIT_MS: u64 = SURVEY_WAIT_MS;
 /// How long published messages are kept for a node that does not acknowledge them, in milliseconds, and their most
 /// bytes. That bridges a stall or a broken link. Beyond it the node closes its subscribers.
 pub const CHANNELS_KEPT_MS: u64 = 10_000;

@@ -141,6 +141,10 @@ macro_rules! with_feature_bugs {
         PublishAfterLapse,
         /// A pipelined command wakes a blocked client before the PUBLISH ahead of it is sent.
         OvertakeMessage,
+        /// A subscriber gets a reply that shows a write before the messages that were sent with that write.
+        IgnoreAnnouncement,
+        /// A read gets the old value of a key while a batch that changes it, and has messages, is undecided.
+        ReadPastAnnouncement,
         /// The reply to a pop counts as written while it is deferred behind that to a PUBLISH.
         DeliverHeldPop,
         /// A blocking pop takes an element for which another client has waited longer.

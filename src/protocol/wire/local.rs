@@ -124,6 +124,8 @@ pub enum ChannelEvent {
     Done { ticket: u64, tallies: Vec<Tally> },
     /// Subscriptions that were made between these times may have missed a message.
     Missed { from: Instant, to: Instant },
+    /// A leader's announcement has arrived at this time. `is_own` says that the batch is this node's.
+    Announced { batch: u64, is_own: bool, at: Instant },
 }
 
 /// The sender of a pub/sub item, and the item's number in that sender's stream.

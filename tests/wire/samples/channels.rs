@@ -2,8 +2,8 @@
 
 use gtstore_protocol::types::{Incarnation, NodeId};
 use gtstore_protocol::wire::peer::{
-    Audience, ClusterReply, Interest, Invalidation, Item, Notify, PeerReply, PeerRequest, Post, Publication,
-    Receipt, Survey, Tally, Topic,
+    Announcement, Audience, ClusterReply, Interest, Invalidation, Item, Notify, PeerReply, PeerRequest, Post,
+    Publication, Receipt, Survey, Tally, Topic,
 };
 
 pub(super) fn posts() -> Vec<(&'static str, PeerRequest)> {
@@ -35,7 +35,8 @@ pub(super) fn posts() -> Vec<(&'static str, PeerRequest)> {
     let redirected = Post { items: vec![(7, invalidation)], ..post.clone() };
     let question = Survey { subject: 1, words: vec!["all".into()] };
     let survey = Post { interest: None, items: vec![(7, Item::Survey(question))], ..post.clone() };
-    let posts = [("", post), ("invalidation", redirected), ("survey", survey)];
+    let notices = Post { items: vec![(7, Item::LostEvents), (8, Item::Sent(9))], ..survey.clone() };
+    let posts = [("", post), ("invalidation", redirected), ("survey", survey), ("notices", notices)];
     posts.map(|(name, post)| (name, PeerRequest::Post(Box::new(post)))).into()
 }
 
@@ -51,5 +52,10 @@ pub(super) fn receipts() -> Vec<(&'static str, PeerReply)> {
         Receipt { life: Incarnation(7), done: 8, tallies, version: Some(9), withheld_ms_ago: Some(10) };
     let tallies = vec![(3, Tally::Part { node: NodeId(2), reply: "part".into() })];
     let part = Receipt { tallies, ..receipt.clone() };
-    vec![("", ClusterReply::Posted(receipt).into()), ("part", ClusterReply::Posted(part).into())]
+    let announced = ClusterReply::Announced(Announcement { sender: NodeId(2), batch: 3 });
+    vec![
+        ("", ClusterReply::Posted(receipt).into()),
+        ("part", ClusterReply::Posted(part).into()),
+        ("", announced.into()),
+    ]
 }

@@ -254,6 +254,7 @@ family!(
         ClusterReply: Introduced,
         Absences,
         Posted,
+        Announced,
         Alive,
         Heard,
         Gossip,

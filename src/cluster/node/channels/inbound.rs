@@ -127,6 +127,6 @@ pub(super) fn is_for(filter: &[u8], item: &Item) -> bool {
     match item {
         Item::Message(message) => passes(filter, message),
         Item::Names { .. } | Item::Counts { .. } | Item::LostEvents => !filter.is_empty(),
-        Item::Survey(_) | Item::Invalidation(_) => true,
+        Item::Survey(_) | Item::Invalidation(_) | Item::Sent(_) => true,
     }
 }

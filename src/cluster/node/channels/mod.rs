@@ -9,10 +9,12 @@
 //! | file | owns |
 //! |---|---|
 //! | `outbound`, `inbound` | the two ends of a stream |
+//! | `announcements` | a leader's notice that messages are about to follow a batch |
 //! | `link` | all that is kept for one node |
 //! | `notices` | keyspace notifications, their setting, and their loss |
 //! | `waits` | the port's orders that wait for nodes |
 
+mod announcements;
 mod inbound;
 mod link;
 mod notices;
@@ -169,6 +171,8 @@ impl Channels {
             link.give_up(now, is_heard, &mut self.waits);
             is_busy |= !link.outbound.is_idle(interest);
         }
+        env.base.listeners.has_any = !self.interest.filter.is_empty()
+            || self.links.values().filter_map(Link::filter).any(|filter| !filter.is_empty());
         if self.keeps_listeners {
             self.note_listeners(&mut env.base);
         }

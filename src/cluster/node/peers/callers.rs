@@ -73,6 +73,11 @@ impl Callers {
         self.0.get(&peer).is_some_and(|caller| caller.links.iter().any(|&(known, _)| known == conn))
     }
 
+    /// The latest link of each peer, on which it gets the replies to its requests.
+    pub fn latest_links(&self) -> impl Iterator<Item = ConnId> {
+        self.0.values().filter_map(|caller| Some(caller.links.last()?.0))
+    }
+
     /// Records a request of a peer that has introduced itself.
     #[inline]
     pub fn note_call(&mut self, peer: NodeId, now: Instant) {

@@ -1,7 +1,7 @@
 //! Buffers a connection's pipelined commands at the node that received them. They are encoded once, cut into *runs* of
 //! consecutive commands whose keys have one leader, and copied into batches for that leader.
 
-use super::{KeyAccess, SHOWS_SCRIPTS, Verb, is_plain_key};
+use super::{HAS_MESSAGES, KeyAccess, SHOWS_SCRIPTS, Verb, is_plain_key};
 use crate::call::{Access, Call};
 use crate::commands::Listings;
 use crate::limits::{
@@ -35,6 +35,8 @@ pub struct Commands {
     in_order_until: usize,
     /// The most commands of the next run, once a leader has ended one early.
     run_max: Option<usize>,
+    /// Whether the client has sent a PUBLISH among the commands, which its node sends once they have run.
+    pub has_messages: bool,
 }
 
 /// One command, or one MULTI.
@@ -86,6 +88,8 @@ pub struct Draft {
     grows: bool,
     /// Whether the leader is to report the commands that the batch's scripts call. It needs level 12.
     pub shows_scripts: bool,
+    /// Whether the leader is to announce the batch. It needs level 13.
+    pub has_messages: bool,
 }
 
 impl Commands {
@@ -182,6 +186,12 @@ impl Commands {
         self.entries[self.first..].iter().any(|entry| entry.writes)
     }
 
+    /// Whether there is a script among the commands.
+    #[must_use]
+    pub fn has_scripts(&self) -> bool {
+        !self.texts.is_empty()
+    }
+
     /// Whether the first command is a pop with a loan.
     #[inline]
     #[must_use]
@@ -230,7 +240,7 @@ impl Commands {
         self.slots.clear();
         self.entries.clear();
         self.texts.clear();
-        (self.first, self.in_order_until, self.run_max) = (0, 0, None);
+        (self.first, self.in_order_until, self.run_max, self.has_messages) = (0, 0, None, false);
     }
 
     /// The number of commands that are not done.
@@ -486,6 +496,7 @@ impl Draft {
         self.bytes.extend_from_slice(&commands.bytes[commands.start().0..][..run.bytes]);
         (self.runs, self.keys) = (self.runs + 1, self.keys + run.keys);
         (self.writes, self.grows) = (self.writes || run.writes, self.grows || run.grows);
+        self.has_messages |= commands.has_messages;
     }
 
     /// Finishes the batch. `seed` is random, and decides what SPOP and the like choose.
@@ -493,8 +504,9 @@ impl Draft {
     pub fn seal(mut self, seed: u64) -> Action {
         if let Some(head) = self.bytes.first_chunk_mut::<HEAD_BYTES>() {
             head[..8].copy_from_slice(&seed.to_le_bytes());
-            let flag = if self.shows_scripts { SHOWS_SCRIPTS } else { 0 };
-            head[8..].copy_from_slice(&(u32::from_le_bytes(length(self.keys)) | flag).to_le_bytes());
+            let flags = (u32::from(self.shows_scripts) * SHOWS_SCRIPTS)
+                | (u32::from(self.has_messages) * HAS_MESSAGES);
+            head[8..].copy_from_slice(&(u32::from_le_bytes(length(self.keys)) | flags).to_le_bytes());
         }
         Action::Redis { batch: self.bytes.into(), writes: self.writes, grows: self.grows }
     }

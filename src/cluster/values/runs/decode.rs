@@ -2,7 +2,7 @@
 
 use super::list::PageWanted;
 use super::pop::Pop;
-use super::{SHOWS_SCRIPTS, Verb, is_plain_key};
+use super::{HAS_MESSAGES, SHOWS_SCRIPTS, Verb, is_plain_key};
 use crate::call::{Access, Call};
 use crate::limits::REDIS_BATCH_RUNS_MAX;
 use crate::single_key::Mark;
@@ -38,6 +38,7 @@ pub struct Batch {
     /// Times the present attempt at the batch.
     pub(super) stopwatch: Option<Stopwatch>,
     shows_scripts: bool,
+    has_messages: bool,
     needs_time: bool,
     reaches: bool,
     pops: bool,
@@ -129,13 +130,25 @@ struct Decoder<'a> {
 const _: () = assert!(REDIS_TRANSACTION_KEYS_MAX < u16::MAX as usize);
 
 impl Batch {
+    /// Whether the sender will publish messages that were among the batch's commands.
+    #[must_use]
+    pub fn has_messages(&self) -> bool {
+        self.has_messages
+    }
+
+    /// The random number that the sender has drawn for the batch.
+    #[must_use]
+    pub fn seed(&self) -> u64 {
+        self.seed
+    }
+
     /// Reads a batch; none if it is malformed, is over a cap, or names a key that clients cannot use.
     #[must_use]
     pub fn decode(bytes: &Bytes) -> Option<Self> {
         let mut cursor =
             Cursor::over(Some(&bytes[..]).filter(|bytes| bytes.len() <= LARGE_COMMAND_BYTES_MAX)?);
         let (seed, head) = (cursor.u64().ok()?, cursor.u32().ok()?);
-        let named = Some((head & !SHOWS_SCRIPTS) as usize)
+        let named = Some((head & !(SHOWS_SCRIPTS | HAS_MESSAGES)) as usize)
             .filter(|&named| named <= REDIS_TRANSACTION_KEYS_MAX && 5 * named <= cursor.left())?;
         let batch = Self {
             bytes: bytes.clone(),
@@ -151,6 +164,7 @@ impl Batch {
             may_outgrow_receipt: false,
             stopwatch: None,
             shows_scripts: head & SHOWS_SCRIPTS != 0,
+            has_messages: head & HAS_MESSAGES != 0,
             needs_time: false,
             reaches: false,
             pops: false,

@@ -10,6 +10,7 @@
 //! is in flight, so each round trip collects the next batch. It is also due when the last batch has been in flight for
 //! [`REDIS_BATCH_WAIT_MS`]. A batch of one write is sent in a [cheaper form](super::lone).
 
+use super::Runner;
 use super::ask::Ask;
 use super::errors::{REPLY_LOST, UNEXPECTED, refusal};
 use super::flights::{Flights, Owner};
@@ -21,7 +22,7 @@ use crate::limits::{REDIS_BATCH_WAIT_MS, REDIS_SENT_WORD_BYTES};
 use bytes::Bytes;
 use gtstore_protocol::limits::FRAME_BYTES_FREE;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::ring::sector_of_slot;
+use gtstore_protocol::ring::{Level, sector_of_slot};
 use gtstore_protocol::splitmix::SplitMix;
 use gtstore_protocol::types::{Instant, KeyspaceId, SectorId};
 use gtstore_protocol::wire::client::{DataResult, KeyResult, Rejection};
@@ -65,6 +66,7 @@ struct BatchedRun {
 #[derive(Debug)]
 struct SentBatch {
     route: Route,
+    seed: u64,
     runs: Vec<BatchedRun>,
     /// If its only command has gone straight to its key: the microseconds that this node has spent on that.
     lone_us: Option<u64>,
@@ -160,7 +162,7 @@ impl Batches {
     /// Takes the leader's answer to a batch. If that has no times, each connection's commands share the time until the
     /// answer, so that a slow command is still logged.
     pub(super) fn answer(&mut self, now: Instant, batch_id: usize, result: &DataResult) {
-        let SentBatch { route, mut runs, lone_us, sent_at } = self.take_sent(batch_id);
+        let SentBatch { route, mut runs, lone_us, sent_at, .. } = self.take_sent(batch_id);
         let waited_us = sent_at.map_or(0, |at| now.micros_since(at));
         if let Some(BatchedRun { mut submission, .. }) = runs.pop_if(|_| lone_us.is_some()) {
             let Some(reply) = lone::reply(result) else {
@@ -375,6 +377,13 @@ impl Batches {
     }
 }
 
+impl Runner {
+    /// Whether the batch with this seed awaits its leader's answer.
+    pub(in crate::redis) fn awaits_batch(&self, seed: u64) -> bool {
+        self.batches.in_flight.iter().any(|(_, batch)| batch.seed == seed)
+    }
+}
+
 impl Queue {
     /// Sends the open batch, unless it is empty.
     fn send(&mut self, route: Route, in_flight: &mut Slab<SentBatch>, cx: &mut SendContext<'_>) {
@@ -382,6 +391,7 @@ impl Queue {
         let (batch_id, local, seed) = (in_flight.vacant_key(), cx.local, cx.random.draw());
         let (mut draft, is_alone) = (std::mem::take(&mut self.draft), *count == 1 && others.is_empty());
         draft.shows_scripts = local.is_monitored && local.asks_for_times();
+        draft.has_messages &= local.table.is_some_and(|table| table.level >= Level::THIRTEEN);
         let now = || local.node.command_clock().map(|clock| clock()).unwrap_or_default();
         let began = (is_alone && route.writes).then(now);
         let lone = began.and_then(|_| lone::ask(&first.database, &first.commands, seed, local));
@@ -393,7 +403,7 @@ impl Queue {
         });
         cx.flights.start(ask, Owner::Batch(batch_id));
         let sent_at = local.node.command_clock().map(|_| local.now.mono);
-        in_flight.insert(SentBatch { route, runs: std::mem::take(&mut self.runs), lone_us, sent_at });
+        in_flight.insert(SentBatch { route, seed, runs: std::mem::take(&mut self.runs), lone_us, sent_at });
         self.in_flight += 1;
         self.wait_until = local.now.mono.after_ms(REDIS_BATCH_WAIT_MS);
     }

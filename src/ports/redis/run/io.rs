@@ -93,7 +93,8 @@ pub enum Job {
     /// WATCH of these keys.
     Watch(Database, Vec<Bytes>),
     /// EXEC of commands on keys. The reply is an array with one element for each, nil, or an error.
-    Exec(Vec<DatabaseCall>, Vec<Watched>),
+    /// `has_messages` says that the MULTI also has a PUBLISH, which the session sends afterwards.
+    Exec { calls: Vec<DatabaseCall>, watched: Vec<Watched>, has_messages: bool },
 }
 
 /// A command, and the database that it runs in. A SELECT inside MULTI changes the database of the commands behind it.

@@ -291,7 +291,9 @@ impl Runner {
             }
             Job::Failover(database, from) => Ok(Box::new(Failover { database, from })),
             Job::Watch(database, keys) => Ok(Box::new(WatchKeys::new(database, keys))),
-            Job::Exec(calls, watched) => Ok(Direct::task(Work { calls, watched, form: Form::Exec })),
+            Job::Exec { calls, watched, has_messages } => {
+                Ok(Direct::task(Work { calls, watched, form: Form::Exec, has_messages }))
+            }
         };
         match task {
             Ok(task) => self.spawn(job_id, task, None),

@@ -138,7 +138,11 @@ fn any_job(random: &mut SplitMix) -> Job {
         7 => Job::Pop(database, call("BLPOP list other 0"), Waiter { id: 1, cause: Cause::Turn }),
         8 => Job::Look(database, call("BLPOP list other 0")),
         9 => Job::Watch(database, vec!["a".into(), "b".into()]),
-        10 => Job::Exec(vec![queued("INCR n"), queued("COPY a c")], Vec::new()),
+        10 => Job::Exec {
+            calls: vec![queued("INCR n"), queued("COPY a c")],
+            watched: Vec::new(),
+            has_messages: false,
+        },
         // Nobody creates this database, so the job times out.
         _ => Job::Call(Database::Numbered(1), call("GET a")),
     }

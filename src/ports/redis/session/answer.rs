@@ -25,10 +25,11 @@ use smallvec::SmallVec;
 use std::mem::take;
 
 /// Handles the jobs that are finished. If a job has commands left, they are submitted again, unless the client is far
-/// behind with reading, or is paused.
+/// behind with reading or is paused, or the job's messages so far are not delivered yet.
 pub(super) fn land_all(cx: &mut Context<'_>) {
     loop {
         while interleaved::must_wait(cx).is_none()
+            && pubsub::hold_reply(cx).is_none()
             && let Some((pending, outcome)) = cx.session.pipeline.pop()
         {
             cx.shared.keys_in_flight -= pending.reach.keys();
@@ -43,7 +44,7 @@ pub(super) fn land_all(cx: &mut Context<'_>) {
     }
     // Whether the client reads is known only at the end of a turn, and a node without peers answers within one.
     let has_room = !cx.session.is_backed_up && cx.session.out.len() < READ_BYTES_PER_TURN;
-    let may_go_on = has_room && parked_paused_until(cx).is_none();
+    let may_go_on = has_room && parked_paused_until(cx).is_none() && !cx.session.subscriber.has_deferred();
     if let Some((job_id, commands)) = cx.session.parked.take_if(|_| may_go_on)
         && let Some(rest) = cx.session.pipeline.get_mut(job_id.number)
     {
@@ -53,10 +54,10 @@ pub(super) fn land_all(cx: &mut Context<'_>) {
     }
 }
 
-/// Until when CLIENT PAUSE or the back-pressure on publishers keeps [`land_all`] from going on.
+/// Until when CLIENT PAUSE, the back-pressure on publishers or an announcement keeps [`land_all`] from going on.
 #[inline]
-pub(super) fn held_until(cx: &Context<'_>) -> Option<Instant> {
-    interleaved::must_wait(cx).into_iter().chain(parked_paused_until(cx)).min()
+pub(super) fn held_until(cx: &mut Context<'_>) -> Option<Instant> {
+    interleaved::must_wait(cx).into_iter().chain(parked_paused_until(cx)).chain(pubsub::hold_reply(cx)).min()
 }
 
 /// Until when CLIENT PAUSE holds back the commands of a job that have not run yet.

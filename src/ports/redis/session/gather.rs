@@ -104,7 +104,13 @@ pub(super) fn start_with(cx: &mut Context<'_>, mut call: Call, reach: Reach) {
     submit_commands(cx, reach, commands, Interleaved::default());
 }
 
-fn submit_commands(cx: &mut Context<'_>, reach: Reach, commands: Box<Commands>, interleaved: Interleaved) {
+fn submit_commands(
+    cx: &mut Context<'_>,
+    reach: Reach,
+    mut commands: Box<Commands>,
+    interleaved: Interleaved,
+) {
+    commands.has_messages = interleaved.has_message();
     if let Some(&slot) = commands.slots().first() {
         redirect::note_slot(cx, slot);
     }

@@ -81,9 +81,8 @@ pub(super) fn may_interleave(call: &Call) -> bool {
 /// yet. Its messages are then sent together, so they exceed the node's limit by one job at most.
 #[inline]
 pub(super) fn must_wait(cx: &Context<'_>) -> Option<Instant> {
-    let Some(Then::Interleaved(local)) = cx.session.pipeline.first_then() else { return None };
-    let is_waiting =
-        local.has_message() && cx.session.pipeline.is_first_finished() && !cx.session.is_cut_short();
+    let Some((Then::Interleaved(local), _)) = cx.session.pipeline.first_finished() else { return None };
+    let is_waiting = local.has_message() && !cx.session.is_cut_short();
     is_waiting.then(|| pubsub::publish_at(cx)).filter(|&at| cx.now.mono < at)
 }
 
@@ -192,12 +191,16 @@ impl Local {
         match self {
             Self::Reply(..) => false,
             Self::Call(call) => publishes(call),
-            Self::Exec { exec, .. } => exec.own.iter().any(|(_, call)| publishes(call)),
+            Self::Exec { exec, .. } => exec.has_message(),
         }
     }
 }
 
 impl Exec {
+    pub(super) fn has_message(&self) -> bool {
+        self.own.iter().any(|(_, call)| publishes(call))
+    }
+
     /// Makes the client's reply from the leader's.
     pub(super) fn finish(self, cx: &mut Context<'_>, reply: Reply) -> Reply {
         refusals::note_exec(cx, self.key, &reply);

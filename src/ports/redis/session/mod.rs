@@ -234,9 +234,10 @@ impl Sessions {
     /// Takes bytes that have arrived on a connection.
     pub fn receive(&mut self, conn: ConnId, bytes: BytesMut) {
         self.shared.figures.traffic.bytes[0] += bytes.len() as u64;
-        let planted = self.shared.lender.planted;
+        let (planted, announced) = (self.shared.lender.planted, self.shared.hub.announcements.count);
         self.update(conn, |session| {
             session.decoder.extend(bytes);
+            session.subscriber.announced = announced;
             if session.loans.on_input(!session.pipeline.is_empty() || session.blocked.is_some(), planted) {
                 // The kernel is asked at the end of this turn. The new commands then share a batch with the releases.
                 session.turn_requests = REQUESTS_PER_CONNECTION_PER_TURN;
@@ -294,7 +295,9 @@ impl Sessions {
                 .into_iter()
                 .for_each(|conn| self.update(conn, |session| session.loans.releasing -= 1));
         }
+        let announced = self.shared.hub.announcements.count;
         self.update(done.job_id.conn, |session| {
+            session.subscriber.announced = announced;
             if let Some(timed) = session.pipeline.timed(done.job_id.number) {
                 timed.spent = done.spent;
             }
@@ -319,6 +322,13 @@ impl Sessions {
     /// Takes the node's pub/sub events.
     pub fn on_channels(&mut self, events: Vec<ChannelEvent>) {
         self.shared.hub.on_events(events);
+    }
+
+    /// Tells all nodes of this node's announced batches that `have_ended`. Call this when the sessions have nothing
+    /// left to do, so that those batches' messages are sent. Returns whether there was such a batch.
+    #[inline]
+    pub(super) fn end_batches(&mut self, have_ended: impl Fn(u64) -> bool) -> bool {
+        self.shared.hub.end_batches(have_ended)
     }
 
     /// The next poll for the changes of tracked keys. Call this after each [`run`](Self::run), until there is none.
@@ -560,7 +570,7 @@ impl Sessions {
         self.shared.is_memory_low = self.held_bytes > held_max / 2;
         let mut cx = Context { now, host, session, others: &mut self.sessions, shared: &mut self.shared };
         let wake_at = serve::serve(&mut cx).into_iter().chain(cx.session.cork(now.mono));
-        let wake_at = wake_at.chain(answer::held_until(&cx)).chain(loans::tend(&mut cx)).min();
+        let wake_at = wake_at.chain(answer::held_until(&mut cx)).chain(loans::tend(&mut cx)).min();
         let held = cx.session.held();
         // A pipeline's full windows exceed `REDIS_GROWTH_BYTES`. The node has taken those bytes of its own accord, so
         // only what a session takes after memory has run low counts against it.

@@ -135,8 +135,9 @@ impl<T> Pipeline<T> {
         }
     }
 
-    pub(super) fn is_first_finished(&self) -> bool {
-        self.jobs.front().is_some_and(|(_, outcome)| outcome.is_some())
+    /// What becomes of the first job's reply, and its outcome, if it is finished.
+    pub(super) fn first_finished(&self) -> Option<(&T, &Outcome)> {
+        self.jobs.front().and_then(|(pending, outcome)| Some((&pending.then, outcome.as_ref()?)))
     }
 
     /// Removes the first job, if it is finished.

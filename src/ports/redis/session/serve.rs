@@ -162,7 +162,7 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
         reject(cx, Some(call.spec.name), &refusal);
         return Ok(());
     }
-    if let Some(at) = own.and_then(|own| pubsub::wait(cx, own)) {
+    if let Some(at) = own.and_then(|own| pubsub::wait(cx, own).or_else(|| pubsub::hold_command(cx, own))) {
         return Err((Request::Call(call), Some(at)));
     }
     let writes = call.spec.flags.has(Flags::WRITE) && cx.session.multi.is_none();
@@ -333,7 +333,8 @@ fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
         return Some(add_own_replies(cx, Vec::new(), exec.own));
     }
     let (about, kept) = ((Reach::ALL, (about(call).0, bytes)), calls.clone());
-    submit_calls(cx, Job::Exec(calls, watched), about, kept, Then::Exec(Box::new(exec)));
+    let job = Job::Exec { calls, watched, has_messages: exec.has_message() };
+    submit_calls(cx, job, about, kept, Then::Exec(Box::new(exec)));
     None
 }
 

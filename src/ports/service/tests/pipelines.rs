@@ -1,6 +1,7 @@
 //! A pipeline waits for few round trips between nodes, and its commands keep their order and meaning.
 
 use super::stage::{Client, REDIS_PORT, Stage};
+use gtstore_node::limits::ANNOUNCED_WAIT_MS;
 use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{Edit, LostPops};
 use gtstore_protocol::types::KeyspaceId;
@@ -284,4 +285,120 @@ fn a_publisher_that_is_subscribed_gets_its_replies_whole_and_in_order() {
         ":1 >3 subscribe c :1 :2 +OK +QUEUED +QUEUED +QUEUED *3 +PONG :1 :3 :4 >3 subscribe d :2"
     );
     assert!(heard.contains(">3 message c m") && heard.contains("*3 +PONG :1 :3"), "{heard}");
+}
+
+/// A subscriber in RESP3, which may also use keys.
+fn reading_subscriber(stage: &mut Stage, node: u32) -> Client {
+    let client = stage.redis(node, REDIS_PORT);
+    stage.ask(client, "HELLO 3");
+    assert_eq!(stage.ask(client, "SUBSCRIBE c"), ">3 subscribe c :1");
+    client
+}
+
+/// Sends commands at node 2 that set `k` and publish. After each hop between the nodes, a subscriber at `node` sends a
+/// read, unless its last is unanswered. Returns what that subscriber has heard, without repeats.
+fn race(planted: Planted, (before, commands): (&str, &str), node: u32, first_hop: usize) -> String {
+    let mut stage = warm(planted);
+    let (watcher, worker) = (reading_subscriber(&mut stage, node), stage.redis(2, REDIS_PORT));
+    send(&mut stage, worker, &format!("SET k old;{before}"));
+    stage.pass(100);
+    stage.heard(watcher);
+    stage.cluster.hold(|(_, from, to)| from != to);
+    send(&mut stage, worker, commands);
+    let (mut heard, mut is_reading) = (Vec::new(), false);
+    for hop in 0..20 {
+        for _ in 0..8 {
+            if hop >= first_hop && !std::mem::replace(&mut is_reading, true) {
+                stage.send(watcher, "GET k");
+            }
+            stage.until(|_| Some(()));
+            let words = stage.heard(watcher).replace(">3 message c ", "");
+            is_reading &= !(words.contains("old") || words.contains("new"));
+            heard.extend(words.split_whitespace().map(str::to_owned));
+        }
+        stage.cluster.deliver_held_once();
+    }
+    heard.dedup();
+    heard.join(" ")
+}
+
+#[test]
+fn a_subscriber_gets_a_message_between_the_old_value_and_the_new() {
+    let all = [("PING", "INCR a;PUBLISH c m;SET k new"), ("PING", "MULTI;SET k new;PUBLISH c m;EXEC;PING")];
+    for commands in all {
+        let is_in_order = |planted| {
+            let mut races = [1, 2, 3].into_iter().flat_map(|node| [(node, 0), (node, 1)]);
+            races.all(|(node, hop)| race(planted, commands, node, hop).trim_start_matches("old ") == "m new")
+        };
+        assert!(is_in_order(Planted::NONE), "{commands:?}");
+        for mutant in [Mutant::IgnoreAnnouncement, Mutant::ReadPastAnnouncement] {
+            assert!(!is_in_order(Planted::one(mutant)), "{commands:?}: {mutant:?}");
+        }
+    }
+}
+
+#[test]
+fn pubsub_commands_wait_for_announced_messages_but_not_for_a_node_that_stalls() {
+    let mut stage = warm(Planted::NONE);
+    let (listener, [worker, other]) =
+        (subscriber(&mut stage, 1), [2, 1].map(|node| stage.redis(node, REDIS_PORT)));
+    for (stall_ms, expected) in [(50, "first second"), (ANNOUNCED_WAIT_MS + 50, "second first")] {
+        stage.cluster.hold(|(_, from, to)| (from, to) == (1, 2));
+        send(&mut stage, worker, "DEL k;PUBLISH c first;SET k 1");
+        stage.pass(20);
+        assert_eq!(stage.ask(other, "GET k"), "1");
+        stage.send(other, "PUBLISH c second");
+        stage.pass(stall_ms);
+        stage.cluster.hold(|_| false);
+        stage.pass(100);
+        assert_eq!([messages(&mut stage, listener), stage.heard(other)], [expected, ":1"]);
+    }
+}
+
+/// A cluster that sends the event `set`, with a subscriber of that and one of another channel, both at node 2.
+fn notifying(planted: Planted) -> (Stage, [Client; 2]) {
+    let mut stage = warm(planted);
+    let events = stage.redis(2, REDIS_PORT);
+    assert_eq!(stage.ask(events, "CONFIG SET notify-keyspace-events E$"), "+OK");
+    stage.ask(events, "PSUBSCRIBE *:set");
+    let other = subscriber(&mut stage, 2);
+    stage.pass(500);
+    (stage, [events, other])
+}
+
+#[test]
+fn the_subscribers_of_notifications_are_closed_when_a_leader_dies_with_them() {
+    for (planted, is_sound) in [(Planted::NONE, true), (Planted::one(Mutant::ListenPastFailure), false)] {
+        for is_back_at_once in [false, true] {
+            let (mut stage, subscribers) = notifying(planted);
+            let writer = stage.redis(1, REDIS_PORT);
+            stage.cluster.hold(|(_, from, to)| (from, to) == (1, 2));
+            assert_eq!(stage.ask(writer, "SET k 1"), "+OK");
+            stage.cluster.kill(1);
+            stage.cluster.hold(|_| false);
+            if is_back_at_once {
+                stage.restart(1);
+            }
+            stage.pass(8000);
+            assert_eq!(stage.heard(subscribers[0]), "");
+            assert_eq!(subscribers.map(|it| stage.is_closed(it)), [is_sound, false], "{is_back_at_once}");
+        }
+    }
+}
+
+#[test]
+fn the_subscribers_of_notifications_are_closed_when_a_failed_proposal_is_chosen_after_all() {
+    for (planted, is_sound) in [(Planted::NONE, true), (Planted::one(Mutant::DropEventsInSilence), false)] {
+        let (mut stage, subscribers) = notifying(planted);
+        let writer = stage.redis(1, REDIS_PORT);
+        stage.cluster.hold(|(_, _, to)| to == 1);
+        stage.send(writer, "SET k 1");
+        stage.pass(20);
+        stage.cluster.lose_held();
+        stage.connect_all();
+        assert_eq!(stage.next(writer), "+OK");
+        stage.pass(1000);
+        assert_eq!(stage.heard(subscribers[0]), "");
+        assert_eq!(subscribers.map(|it| stage.is_closed(it)), [is_sound, false]);
+    }
 }

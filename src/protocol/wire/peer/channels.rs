@@ -69,6 +69,16 @@ pub enum Item {
     Invalidation(Invalidation),
     /// Says that some changes may have had no keyspace notification. It needs level 13.
     LostEvents,
+    /// Follows the messages of the [announced](Announcement) batch with this id. It needs level 13.
+    Sent(u64),
+}
+
+/// A leader's notice that a batch has taken effect, and that the node which has sent it will now publish its messages.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Announcement {
+    pub sender: NodeId,
+    /// The batch's random seed, which serves as its id.
+    pub batch: u64,
 }
 
 /// What a survey asks. Only the Redis ports know its meaning.
@@ -173,7 +183,7 @@ impl Item {
                 Self::Names { pattern, .. } => pattern.as_ref().map_or(0, Bytes::len),
                 Self::Counts { names, .. } => names.iter().map(|name| ITEM_OVERHEAD_BYTES + name.len()).sum(),
                 Self::Survey(question) => question.bytes(),
-                Self::LostEvents => 0,
+                Self::LostEvents | Self::Sent(_) => 0,
                 Self::Invalidation(Invalidation { user, keys, .. }) => {
                     user.len() + keys.iter().map(|key| ITEM_OVERHEAD_BYTES + key.len()).sum::<usize>()
                 }
@@ -195,6 +205,7 @@ structs! {
     Post { life, starts, floor, dropped_ms_ago, interest, first, items: List<ENTRIES_MAX> }
     Interest { version, filter: Max<{ FILTER_BYTES.0 + FILTER_BYTES.1 }>, notify }
     Notify { stamp, classes }
+    Announcement { sender, batch }
     Survey { subject, words: List<ENTRIES_MAX, Max<ITEM_BYTES_MAX>> }
     Publication { audience, channel: Name, payload: Shared<ITEM_BYTES_MAX> }
     Invalidation { node, client, user: Name, is_total, keys: List<ENTRIES_MAX, Max<KEY_BYTES_MAX>> }
@@ -209,6 +220,7 @@ enums! {
         4 => Survey(question),
         5 => Invalidation(invalidation),
         6 => LostEvents,
+        7 => Sent(batch),
     }
     Audience, "audience" {
         1 => All,

@@ -132,6 +132,7 @@ messages! {
         0xbb => RedisPorts { redis: Optional<Max<ADDR_BYTES_MAX>>, sentinel: Optional<Max<ADDR_BYTES_MAX>> },
         0xca => ClusterTime { asked, bounds },
         0xd9 => Names { ticket, names },
+        0xde => Announced(announcement),
         0xdd => Woken(waiters: List<WAIT_NOTES_MAX>),
         0xdf => Posted(receipt),
         0xae => Access(list: Shared<MANAGER_BODY_BYTES_MAX>),

@@ -18,7 +18,8 @@ pub use encoding::{FORWARDED, TRANSFER_ENTRIES_MAX};
 
 pub use super::time_left::TimeLeft;
 pub use channels::{
-    Audience, Interest, Invalidation, Item, Notify, Post, Publication, Receipt, Survey, Tally, Topic,
+    Announcement, Audience, Interest, Invalidation, Item, Notify, Post, Publication, Receipt, Survey, Tally,
+    Topic,
 };
 pub use feed::{Bookmark, Names, Poll, Since, Walk};
 pub use frame::{Entry, Envelope, Frame, FrameId, FrameWriter, is_pinned};
@@ -569,6 +570,8 @@ pub enum ClusterReply {
     },
     /// The acknowledgement of pub/sub posts.
     Posted(Receipt),
+    /// Comes unasked, ahead of every reply that shows the batch's writes. It needs level 13.
+    Announced(Announcement),
     /// Where Redis clients reach the sender; `None` if it has no Redis port.
     RedisAddr(Option<String>),
     /// Takes the place of `RedisAddr` from protocol level 12 on.

@@ -73,8 +73,8 @@ impl Delivery {
             }
             // The sessions take it from the hub, and answer it.
             Item::Survey(_) => return None,
-            // The hub gives these to the targets of tracking.
-            Item::Invalidation(_) => Tally::Counts(Vec::new()),
+            // The hub deals with these itself.
+            Item::Invalidation(_) | Item::Sent(_) => Tally::Counts(Vec::new()),
         };
         *self = Self { steps: self.steps, ..Self::default() };
         Some(tally)

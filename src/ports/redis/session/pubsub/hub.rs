@@ -1,6 +1,7 @@
 //! The pub/sub state that all sessions share. It passes their requests (*orders*) to the node, and handles the node's
 //! events.
 
+use super::announcements::Announcements;
 use super::deliver::{Delivery, Readers};
 use super::registry::Registry;
 use super::replies::{AWAITED, Form, parts};
@@ -26,6 +27,9 @@ use std::ops::Bound;
 
 #[derive(Debug, Default)]
 pub(in crate::redis::session) struct Hub {
+    pub(in crate::redis::session) announcements: Announcements,
+    /// This node's announced batches, until it has sent their messages.
+    unsent: Vec<u64>,
     registry: Registry,
     /// The bit filter of this node's subscriptions, as last sent. Other nodes use it to decide which messages to
     /// forward.
@@ -219,8 +223,20 @@ impl Hub {
             match event {
                 ChannelEvent::Done { ticket, tallies } => self.done.push((ticket, tallies)),
                 ChannelEvent::Item { .. } | ChannelEvent::Missed { .. } => self.inbox.push_back(event),
+                ChannelEvent::Announced { batch, is_own, at } => {
+                    self.announcements.open(batch, at);
+                    self.unsent.extend(is_own.then_some(batch));
+                }
             }
         }
+    }
+
+    /// Sends the notice that follows the messages of each batch that has ended. Returns whether there was one.
+    #[inline]
+    pub(in crate::redis::session) fn end_batches(&mut self, have_ended: impl Fn(u64) -> bool) -> bool {
+        let (before, ended) = (self.orders.len(), self.unsent.extract_if(.., |batch| have_ended(*batch)));
+        self.orders.extend(ended.map(|batch| ChannelOrder::Send { ticket: None, item: Item::Sent(batch) }));
+        self.orders.len() > before
     }
 
     /// Acts on the node's events, as far as the turn allows. Returns the sessions that can go on.
@@ -229,11 +245,16 @@ impl Hub {
         readers: &mut Readers<'_>,
         targets: &mut Targets,
     ) -> Vec<ConnId> {
+        let mut woken = Vec::new();
         while let Some(event) = self.inbox.front().filter(|_| !self.delivery.has_used_turn()) {
             match event {
                 ChannelEvent::Item { origin, item: Item::Invalidation(message), .. } => {
                     self.orders
                         .push(ChannelOrder::Answer(*origin, targets.receive(*origin, message, readers)));
+                }
+                &ChannelEvent::Item { origin, item: Item::Sent(batch), .. } => {
+                    woken.extend(self.announcements.close(batch, readers.now));
+                    self.orders.push(ChannelOrder::Answer(origin, Tally::Counts(Vec::new())));
                 }
                 ChannelEvent::Item { origin, published, item } => {
                     let Some(tally) = self.delivery.advance((item, *published), &self.registry, readers)
@@ -246,11 +267,10 @@ impl Hub {
                     readers.end_missed(*from, *to, Subscriber::is_subscribed);
                     targets.on_missed(readers);
                 }
-                ChannelEvent::Done { .. } => {}
+                ChannelEvent::Done { .. } | ChannelEvent::Announced { .. } => {}
             }
             self.inbox.pop_front();
         }
-        let mut woken = Vec::new();
         for (order, tallies) in std::mem::take(&mut self.done) {
             self.finish(order, tallies, readers, targets, &mut woken);
         }
@@ -382,7 +402,7 @@ fn checked(item: Item) -> Result<Item, Reply> {
         Item::Message(message) => checked_name(&message.channel)?,
         Item::Names { pattern, .. } => pattern.iter().try_for_each(checked_name)?,
         Item::Counts { names, .. } => names.iter().try_for_each(checked_name)?,
-        Item::Survey(_) | Item::Invalidation(_) | Item::LostEvents => {}
+        Item::Survey(_) | Item::Invalidation(_) | Item::LostEvents | Item::Sent(_) => {}
     }
     match item.bytes() <= ITEM_BYTES_MAX {
         true => Ok(item),

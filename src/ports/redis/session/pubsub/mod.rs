@@ -6,15 +6,18 @@
 //! | this one | the commands, and when they may start |
 //! | `hub` | orders for the node, and its events |
 //! | `registry`, `subscriber` | the subscriptions of all sessions; one session's state |
+//! | `announcements` | the messages that are still due for writes that have taken effect |
 //! | `deliver` | writing messages to subscribers |
 //! | `replies` | replies that are made of all nodes' tallies |
 
+mod announcements;
 mod deliver;
 mod hub;
 mod registry;
 mod replies;
 mod subscriber;
 
+pub(super) use announcements::{hold_command, hold_reply};
 pub(super) use deliver::Readers;
 pub(super) use hub::Hub;
 pub(super) use subscriber::Subscriber;

@@ -19,6 +19,10 @@ pub(in crate::redis::session) struct Subscriber {
     pub(super) is_held: bool,
     /// How many of the session's replies wait for answers from other nodes.
     pub(super) deferred: usize,
+    /// How many announcements the node had when the session last got bytes, or the outcome of a job.
+    pub(in crate::redis::session) announced: u64,
+    /// That number when the session began to wait for messages, while it waits.
+    pub(super) awaited: Option<u64>,
     /// The session publishes nothing before this time, because a subscriber is behind.
     pub(super) publish_at: Instant,
     /// When the session was given a message, if that was in this turn.
@@ -57,6 +61,11 @@ impl Subscriber {
     #[inline]
     pub(in crate::redis::session) fn is_held(&self) -> bool {
         self.is_held && self.unconfirmed > 0
+    }
+
+    /// Whether a reply of the session waits for answers from other nodes.
+    pub(in crate::redis::session) fn has_deferred(&self) -> bool {
+        self.deferred > 0
     }
 
     /// The bytes of memory that the session's subscriptions take.

@@ -56,6 +56,8 @@ impl Leader {
         if !self.flights[id].events.is_empty() {
             self.pass_events(id, decision, env);
         }
+        let announcements = std::mem::take(&mut self.flights[id].announcements);
+        announcements.into_iter().filter(|_| decision.is_carried()).for_each(|it| env.announce(it));
         let Flight { kind, keyspace, frame, ref mut cells, ref mut jobs, .. } = self.flights[id];
         let jobs = std::mem::take(jobs);
         let wakes = kind == Kind::Hold || !env.is_planted(Mutant::WakeOnlyByFrames);

@@ -12,9 +12,10 @@ use crate::requests::strong::jobs::job::{Job, JobParts, Later, Work};
 use crate::requests::strong::jobs::leader::{Leader, Needs, RunResult, wait_for_time};
 use crate::space::{Verdict, Write};
 use gtstore_protocol::mutant::Mutant;
+use gtstore_protocol::wire::peer::Announcement;
 use gtstore_values::limits::REDIS_RUNS_BYTES;
 use gtstore_values::register::{Ran, Rules, reply_key};
-use gtstore_values::runs::BatchKey;
+use gtstore_values::runs::{BatchKey, sender_of};
 use std::iter;
 
 impl Leader {
@@ -134,6 +135,12 @@ impl Leader {
             }
             None => attempt.confirm(keys.iter().flatten()),
         };
+        if batch.has_messages()
+            && env.base.listeners.has_any
+            && let (&Needs::Flight(flight), Some((sender, _))) = (&needs, sender_of(address))
+        {
+            self.flights[flight].announcements.push(Announcement { sender, batch: batch.seed() });
+        }
         for served in &ran.served {
             self.waiters.note_served(&batch.keys()[served.place].key, served.waiter);
         }

@@ -1,0 +1,28 @@
+//! A leader's notice that a batch with messages has taken effect (`docs/design/redis-connections.md`, "Messages and
+//! writes").
+//!
+//! It does not travel in the streams, but on the links that carry the leader's replies. So each node gets it before any
+//! reply that shows the batch's writes.
+
+use crate::base::Requester;
+use crate::env::Env;
+use crate::io::Output;
+use gtstore_protocol::types::RequestId;
+use gtstore_protocol::wire::local::ChannelEvent;
+use gtstore_protocol::wire::peer::{Announcement, ClusterReply};
+
+impl Env {
+    /// Tells all nodes of a batch, this one included.
+    pub(crate) fn announce(&mut self, announcement: Announcement) {
+        for conn in self.peers.callers.latest_links() {
+            self.base.reply(Requester { conn, request: RequestId(0) }, ClusterReply::Announced(announcement));
+        }
+        self.hear_announcement(announcement);
+    }
+
+    /// Passes an announcement to the Redis port.
+    pub(crate) fn hear_announcement(&mut self, Announcement { sender, batch }: Announcement) {
+        let event = ChannelEvent::Announced { batch, is_own: sender == self.me(), at: self.now() };
+        self.base.out.push(Output::Channels(vec![event]));
+    }
+}
