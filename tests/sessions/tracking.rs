@@ -29,11 +29,14 @@ fn tracking(words: &str) -> Stage {
 
 #[test]
 fn an_invalidation_that_overtakes_a_reply_is_repeated_behind_the_whole_of_it() {
-    for (read, before, reply) in [
-        ("MGET k other\n", "", "*2 _ _"),
-        ("MULTI\nSET k 1\nGET k\nEXEC\n", "+OK +QUEUED +QUEUED", "*2 +OK $1 1"),
+    // Neither read asks for the key's version, so a report invalidates it at once.
+    for (first, read, before, reply) in [
+        ("MGET k other", "MGET k other\n", "", "*2 _ _"),
+        ("PING", "MULTI\nSET k 1\nGET k\nSELECT 0\nEXEC\n", "+OK +QUEUED +QUEUED +QUEUED", "*3 +OK $1 1 +OK"),
     ] {
         let mut stage = tracking("ON");
+        stage.ask(ONE, first);
+        stage.pass_ms(1000);
         stage.send(ONE, read);
         assert_eq!(stage.heard(ONE), before);
         stage.answer_polls(&page(&["k"]));
@@ -49,8 +52,9 @@ fn a_key_that_changes_while_its_read_is_queued_is_tracked_from_the_exec_on() {
     stage.ask(ONE, "MULTI;GET k");
     stage.answer_polls(&page(&["k"]));
     assert_eq!(stage.ask(ONE, "EXEC"), "*1 _");
+    stage.ask(TWO, "SET k 1");
     stage.answer_polls(&page(&["k"]));
-    assert_eq!(stage.heard(ONE), K);
+    assert_eq!(stage.ask(ONE, ""), K);
 }
 
 #[test]

@@ -301,6 +301,8 @@ macro_rules! with_feature_bugs {
         TrackWithoutExpiry,
         /// Redis clients keep their caches when a flush replaces their database's keyspace.
         TrackPastFlush,
+        /// A key that a Redis client has just read is not invalidated, although its version has changed.
+        TrustRecentRead,
         /// A node that hears too few others keeps the connections of Redis clients that track keys.
         TrackWhenCutOff,
         /// A leader accepts a write from a mirror (the process that keeps a standby copy) after the write's deadline.

@@ -241,10 +241,12 @@ impl Run {
     fn fill(&mut self) -> Result<(), String> {
         self.read(1);
         self.pass(STALE_MS)?;
-        // Read a second time, because the first read may itself rewrite a key, as after an election, and so invalidate
-        // it. The hash is exempt from the check below, since it is not cached just after one of its fields has expired.
-        self.read(1);
+        // A read may itself rewrite a key, as after an election. BCAST tells of that too, so such a client reads again.
+        for cache in self.caches.iter_mut().filter(|cache| cache.mode.contains("BCAST")) {
+            KEYS.into_iter().for_each(|key| cache.read(key, &mut self.stage));
+        }
         self.pass(STALE_MS)?;
+        // The hash is exempt, since it is not cached just after one of its fields has expired.
         let lacks = |cache: &&Cache| KEYS.iter().any(|&key| key != HASH && !cache.values.contains_key(key));
         match self.caches.iter().find(lacks) {
             Some(cache) => Err(format!("a client with {} keeps only {:?}", cache.mode, cache.values)),

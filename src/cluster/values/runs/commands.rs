@@ -127,6 +127,15 @@ impl Commands {
         }
     }
 
+    /// Adds the question for a key's version, which needs level 11. The reply is a string that differs after any change
+    /// of the key, or nil if the key can change without that.
+    pub fn push_version(&mut self, key: &[u8]) {
+        self.put_head(Verb::Versions, 1);
+        self.put_word(key);
+        let key_bytes = self.note_key(key);
+        self.entries.push(Entry { key_bytes, ..self.blank(Verb::Versions.name()) });
+    }
+
     /// Adds a script together with the results of KEYS, SCAN or DBSIZE that were collected for it (its listings). They
     /// are encoded in place of the script's text. From feature level 11 on, the leader answers with a
     /// [`Lack`](crate::commands::Lack) if the script needs a listing that was not sent.
@@ -383,7 +392,7 @@ impl Commands {
     /// and for a read whose reply does not follow from the values of the keys that it names.
     pub(super) fn push_versions(&mut self, other: &Self, at: usize) -> Option<()> {
         let ((&entry, bytes, slots), start) = (other.entry_at(at)?, self.bytes.len());
-        if matches!(Verb::of(*bytes.first()?)?, Verb::Get | Verb::MGet) {
+        if matches!(Verb::of(*bytes.first()?)?, Verb::Get | Verb::MGet | Verb::Versions) {
             self.bytes.extend_from_slice(bytes);
             self.bytes[start] = Verb::Versions as u8;
         } else {

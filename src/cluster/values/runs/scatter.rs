@@ -157,7 +157,8 @@ impl Scatter {
 }
 
 /// The reply to [`Verb::Versions`](super::Verb::Versions). It differs after any change of one of the keys' values, even
-/// if that was undone. It is nil for a hash with expiring fields, since those go without a new version.
+/// if that was undone, and while a key has another expiry. It is nil for a hash with expiring fields, since those go
+/// without a new version.
 pub(super) fn versions<'a>(keys: impl Iterator<Item = &'a Held>) -> Reply {
     let mut bytes = Vec::with_capacity(size_of::<u64>() + 1);
     for Held { stored, version } in keys {
@@ -166,6 +167,7 @@ pub(super) fn versions<'a>(keys: impl Iterator<Item = &'a Held>) -> Reply {
         }
         bytes.extend_from_slice(&version.to_le_bytes());
         bytes.push(stored.is_some().into());
+        bytes.extend(stored.iter().filter_map(|stored| stored.expiry_ms).flat_map(u64::to_le_bytes));
     }
     Reply::Bulk(bytes.into())
 }

@@ -166,6 +166,9 @@ fn extend(cx: &mut Context<'_>, commands: &mut Commands, slots: Option<&[u16]>) 
                     && let Ok(script) = scripts::find(cx, &call) =>
             {
                 begin(cx, &call);
+                if slots.is_none() {
+                    tracking::ask_versions(cx, commands, &mut interleaved);
+                }
                 scripts::bind(cx, &cx.session.choices.database, &mut call, script);
                 loans::lend(cx, &mut call, (None, 0));
                 queues::offer(cx, None, &call);
@@ -180,6 +183,8 @@ fn extend(cx: &mut Context<'_>, commands: &mut Commands, slots: Option<&[u16]>) 
                     && is_local(cx, &call, commands)
                     && !overtakes(cx, &interleaved, &call) =>
             {
+                begin(cx, &call);
+                tracking::ask_versions(cx, commands, &mut interleaved);
                 let position = commands.len();
                 interleaved.push(position, begin_local(cx, call, commands));
                 bytes_max = cx.shared.window_bytes().saturating_sub(interleaved.bytes());
@@ -234,11 +239,14 @@ fn may_start(cx: &Context<'_>, call: &Call) -> bool {
 }
 
 /// Whether a command that cannot join these commands may be interleaved behind them. A job begins with no local
-/// command, except for an EXEC which further requests follow.
+/// command, except for an EXEC which further requests follow, or whose keys may be tracked.
 fn is_local(cx: &mut Context<'_>, call: &Call, commands: &Commands) -> bool {
     let (own, is_open) = (call.spec.own(), cx.session.multi.is_some());
     let fits = match own {
-        Some(Own::Exec) => (!commands.is_empty() || cx.session.has_arrived()) && multi::may_be_gathered(cx),
+        Some(Own::Exec) => {
+            (!commands.is_empty() || cx.session.has_arrived() || cx.session.tracking.is_some())
+                && multi::may_be_gathered(cx)
+        }
         _ if commands.is_empty() => false,
         Some(Own::Multi) => !is_open,
         Some(_) => may_interleave(call),
@@ -247,9 +255,8 @@ fn is_local(cx: &mut Context<'_>, call: &Call, commands: &Commands) -> bool {
     fits && may_start(cx, call) && own.is_none_or(|own| pubsub::wait(cx, own).is_none())
 }
 
-/// Starts a command that [is interleaved](is_local). An EXEC also adds its MULTI to the commands.
+/// Carries on with a command that [is interleaved](is_local). An EXEC also adds its MULTI to the commands.
 fn begin_local(cx: &mut Context<'_>, call: Call, commands: &mut Commands) -> Local {
-    begin(cx, &call);
     let name = call.spec.name;
     match (call.spec.own(), &mut cx.session.multi) {
         (Some(Own::Exec), _) => match multi::close(cx, &call) {

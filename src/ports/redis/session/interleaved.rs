@@ -19,6 +19,7 @@ use super::pubsub;
 use super::refusals::{self, Refused};
 use super::state::{Context, Then};
 use super::timing;
+use super::tracking::ReadId;
 use crate::redis::run::{DatabaseCall, Replies};
 use bytes::Bytes;
 use gtstore_protocol::mutant::Mutant;
@@ -58,6 +59,8 @@ pub(super) enum Local {
     Call(Call),
     /// The job's next command is a MULTI with these commands on keys. All its commands take this many `bytes`.
     Exec { exec: Exec, calls: Vec<DatabaseCall>, bytes: usize },
+    /// The job's next command is not the client's. It asks for the version of a key that the client is about to cache.
+    Version(ReadId),
 }
 
 /// What the session needs to answer an EXEC.
@@ -95,7 +98,7 @@ impl Interleaved {
     pub(super) fn push(&mut self, commands: usize, mut local: Local) {
         self.bytes += size_of::<(usize, Local)>();
         match &mut local {
-            Local::Reply(..) => {}
+            Local::Reply(..) | Local::Version(_) => {}
             Local::Call(call) => {
                 // A slice would keep the whole receive buffer alive.
                 call.args.iter_mut().for_each(|arg| *arg = Bytes::copy_from_slice(arg));
@@ -139,6 +142,13 @@ impl Interleaved {
                     calls.iter().for_each(|it| noting::offer_call(cx, 0, (None, &it.call), &reply));
                     exec.finish(cx, reply)
                 }
+                Some(Local::Version(read)) => {
+                    cx.shared.tracker.on_version(read, Some(reply));
+                    commands.pop();
+                    self.answered += 1;
+                    self.run_due(cx);
+                    continue;
+                }
                 Some(Local::Reply(..) | Local::Call(_)) | None => {
                     timing::of_first(cx, commands, &spent);
                     finish_command(cx, commands, reply)
@@ -154,7 +164,7 @@ impl Interleaved {
 
     /// Answers the local commands that come before the job's next command.
     pub(super) fn run_due(&mut self, cx: &mut Context<'_>) {
-        while let Some(local) = self.take_due(|it| !matches!(it, Local::Exec { .. })) {
+        while let Some(local) = self.take_due(|it| matches!(it, Local::Reply(..) | Local::Call(_))) {
             let (name, reply) = match local {
                 Local::Reply(name, reply) => (name, reply),
                 // The client may have published newer messages at another node. The replies behind this one must still
@@ -171,7 +181,7 @@ impl Interleaved {
                     Some(refusal) => (call.spec.name, refusal),
                     None => (call.spec.name, timing::run_own(cx, &call)),
                 },
-                Local::Exec { .. } => continue,
+                Local::Exec { .. } | Local::Version(_) => continue,
             };
             refusals::note(cx, name, &reply);
             put(cx, name, reply);
@@ -189,7 +199,7 @@ impl Interleaved {
 impl Local {
     fn publishes(&self) -> bool {
         match self {
-            Self::Reply(..) => false,
+            Self::Reply(..) | Self::Version(_) => false,
             Self::Call(call) => publishes(call),
             Self::Exec { exec, .. } => exec.has_message(),
         }

@@ -287,7 +287,7 @@ impl Sessions {
     /// Takes the outcome of a finished job.
     pub fn finish(&mut self, done: Done) {
         if done.job_id.conn == Tracker::CONN {
-            return self.shared.tracker.on_expiry(done.job_id.number, done.outcome);
+            return self.shared.tracker.on_outcome(done.job_id.number, done.outcome);
         }
         if done.job_id.conn == Lender::CONN {
             let conn = self.shared.lender.on_released(done.job_id.number, done.outcome);
@@ -389,7 +389,7 @@ impl Sessions {
             let mut readers = Readers { now: now.mono, sessions, touched, metrics: &mut activity.metrics };
             tracker.targets.flush(&mut readers, hub);
         }
-        self.shared.tracker.ask_expiries(&mut self.shared.jobs);
+        self.shared.tracker.ask_leaders(&mut self.shared.jobs);
         self.shared.jobs.drain(..)
     }
 

@@ -271,3 +271,39 @@ fn a_target_drops_its_cache_when_a_burst_has_pushed_its_invalidation_out_of_the_
         assert!(!stage.is_closed(reader));
     }
 }
+
+#[test]
+fn a_write_that_is_reported_after_a_read_invalidates_only_the_readers_that_have_not_seen_it() {
+    for read in ["GET k", "MULTI\r\nPTTL k\r\nGET k\r\nEXEC"] {
+        let mut stage = Stage::new(3);
+        let (early, late) = (track(&mut stage, 2, "ON"), track(&mut stage, 2, "ON"));
+        let writer = stage.redis(1, REDIS_PORT);
+        assert_eq!(stage.ask(early, "GET k"), "_");
+        // Node 3 gets the write, and reports it, only after the second read.
+        stage.cluster.pause(3);
+        assert_eq!(stage.ask(writer, "SET k 1"), "+OK");
+        assert_eq!(stage.next(early), invalidation("k"));
+        stage.send(late, read);
+        stage.pass(20);
+        assert!(stage.heard(late).ends_with('1'));
+        stage.cluster.resume(3);
+        stage.pass(2000);
+        assert_eq!([stage.heard(early), stage.heard(late)], ["", ""]);
+        assert_eq!(stage.ask(writer, "SET k 2"), "+OK");
+        assert_eq!(stage.next(late), invalidation("k"));
+    }
+}
+
+#[test]
+fn a_write_just_after_a_read_invalidates_its_key() {
+    for write in ["SET k 1", "PEXPIRE k 50000", "DEL k"] {
+        for (planted, is_told) in [(Planted::NONE, true), (Planted::one(Mutant::TrustRecentRead), false)] {
+            let mut stage = Stage::planted(3, planted);
+            let (reader, writer) = (track(&mut stage, 2, "ON"), stage.redis(1, REDIS_PORT));
+            assert_eq!([stage.ask(writer, "SET k 1"), stage.ask(reader, "GET k")], ["+OK", "1"]);
+            stage.ask(writer, write);
+            stage.pass(20);
+            assert!(is_told == (stage.heard(reader) == invalidation("k")), "{write}");
+        }
+    }
+}

@@ -56,15 +56,16 @@ impl KeyTable {
     }
 
     /// Adds a reader to an entry. Before the list grows, it loses the readers that are not `is_present`.
+    /// Returns whether the reader is new.
     pub(super) fn add_reader(
         &mut self,
         serial: Serial,
         reader: ClientId,
         is_present: impl Fn(ClientId) -> bool,
-    ) {
-        let Some(entry) = self.entries.get_mut(&serial) else { return };
+    ) -> bool {
+        let Some(entry) = self.entries.get_mut(&serial) else { return false };
         if entry.readers.binary_search(&reader).is_ok() {
-            return;
+            return false;
         }
         self.bytes -= entry.bytes();
         if entry.readers.len() == entry.readers.capacity() {
@@ -73,6 +74,15 @@ impl KeyTable {
         }
         entry.readers.insert(entry.readers.partition_point(|&id| id < reader), reader);
         self.bytes += entry.bytes();
+        true
+    }
+
+    /// Takes a reader out of a key's entry. Returns whether it was there.
+    pub(super) fn remove_reader(&mut self, name: &Name, reader: ClientId) -> bool {
+        let Some(entry) = self.serials.get(name).and_then(|serial| self.entries.get_mut(serial)) else {
+            return false;
+        };
+        entry.readers.binary_search(&reader).map(|at| entry.readers.remove(at)).is_ok()
     }
 
     pub(super) fn remove(&mut self, serial: Serial) -> Option<Entry> {

@@ -12,19 +12,23 @@
 //! | `tracker` | who must hear of which change, in all sessions |
 //! | `feed` | the polls for one database's changed keys, and whether they can be trusted |
 //! | `keys` | the tracked keys, their readers and their expiries |
+//! | `recent` | the reads that may have seen a change which is reported later |
 //! | `clients` | the invalidations that each client is owed |
 //! | `targets` | the connections to which REDIRECT sends invalidations |
 
 mod clients;
 mod feed;
 mod keys;
+mod recent;
 mod targets;
 mod tracker;
 
+pub(super) use recent::ReadId;
 pub(super) use targets::{TargetName, Targets};
 pub(super) use tracker::Tracker;
 
 use super::commands;
+use super::interleaved::{Interleaved, Local};
 use super::multi::Multi;
 use super::state::{Context, Session, Stage};
 use crate::redis::resp::{Protocol, encode_push};
@@ -35,6 +39,7 @@ use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::ConnId;
 use gtstore_values::call::{Access, Call};
 use gtstore_values::reply::{Fate, Reply};
+use gtstore_values::runs::Commands;
 use gtstore_values::table::{Class, Database as Whole, Flags, Own};
 
 /// The state of a session that has turned tracking on.
@@ -121,6 +126,7 @@ fn awaited(cx: &Context<'_>, call: &Call) -> Option<Database> {
 pub(super) fn begin(cx: &mut Context<'_>, call: &Call) {
     let Some(tracking) = cx.session.tracking else { return };
     let (tracker, now) = (&mut cx.shared.tracker, cx.now.mono);
+    tracker.begun.clear();
     // Nodes do not learn who has changed a key. So NOLOOP covers only the writes that are sure to replace the value.
     let is_quiet = tracking.is_noloop && cx.session.multi.is_none() && call.access() == Access::Overwrite;
     let mut note = |database: &Database, call: &Call| {
@@ -148,6 +154,21 @@ pub(super) fn begin(cx: &mut Context<'_>, call: &Call) {
         (_, None) => note(&cx.session.choices.database, call),
     }
     end_exception(cx.session);
+}
+
+/// Adds to a job the questions for the versions of the keys that its next command newly tracks. That command must have
+/// just [begun](begin).
+#[inline]
+pub(super) fn ask_versions(cx: &mut Context<'_>, commands: &mut Commands, interleaved: &mut Interleaved) {
+    let Some(tracking) = cx.session.tracking else { return };
+    let may_ask = cx.host.table().is_some_and(|table| table.level >= Level::ELEVEN);
+    for name in std::mem::take(&mut cx.shared.tracker.begun).into_iter().filter(|_| may_ask) {
+        let key = name.key.clone();
+        if let Some(read) = cx.shared.tracker.add_recent(tracking.id, name, cx.now.mono) {
+            interleaved.push(commands.len(), Local::Version(read));
+            commands.push_version(&key);
+        }
+    }
 }
 
 /// Notes that a command is answered with an error.

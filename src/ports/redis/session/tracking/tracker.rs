@@ -4,6 +4,7 @@
 use super::clients::{Client, ClientId, Clients};
 use super::feed::{Feed, Loss, Polls, Status};
 use super::keys::{Entry, KeyTable, Name, Serial};
+use super::recent::{ReadId, RecentReads};
 use super::targets::{TargetName, Targets, user_of};
 use crate::limits::{
     REDIS_TRACKED_BYTES_MAX, REDIS_TRACKING_ASKS_MAX, REDIS_TRACKING_EXPIRY_WAIT_MS, REDIS_TRACKING_IDLE_MS,
@@ -27,6 +28,9 @@ use gtstore_values::single_key::EMPTY_KEY;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// The bit in the number of a job that asks for a key's version. The tracker's other jobs ask for an expiry.
+const VERSION_JOB: u64 = 1 << 63;
+
 /// The tracking of all sessions.
 #[derive(Debug, Default)]
 pub(in crate::redis::session) struct Tracker {
@@ -35,13 +39,18 @@ pub(in crate::redis::session) struct Tracker {
     pub(in crate::redis::session) targets: Targets,
     clients: Clients,
     keys: KeyTable,
+    recent: RecentReads,
+    /// The keys that the command which has just begun reads, and that its client has not cached.
+    pub(super) begun: Vec<Name>,
+    /// The recent reads whose keys have been reported, until their versions are asked for.
+    reported: Vec<(ReadId, Name)>,
     followed: BTreeMap<Database, Followed>,
     polls: Polls,
     /// The epoch of the table that the feeds have seen.
     epoch: Epoch,
-    /// The number of jobs in flight that ask for a key's expiry.
+    /// The number of jobs in flight that ask for a key's expiry or version.
     asking: usize,
-    /// The answers of such jobs that have not been applied yet. Each is the milliseconds left, or negative for never.
+    /// The expiries that have not been applied yet. Each is the milliseconds left, or negative for never.
     answers: Vec<(Serial, i64)>,
     /// The work done in this turn.
     steps: usize,
@@ -178,6 +187,7 @@ impl Tracker {
             return;
         }
         followed.holders.insert(id);
+        let hears_all = !client.prefixes.is_empty();
         let serial = match self.keys.serial_of(&name) {
             Some(serial) if serial >= followed.first_serial => serial,
             outdated => {
@@ -187,10 +197,31 @@ impl Tracker {
                 // Above the memory cap, evict the oldest entry right here. One command may read more keys than the
                 // eviction in `advance` can drop in one turn of the event loop.
                 self.excess().into_iter().for_each(|serial| self.drop_entry(serial));
-                self.keys.insert(name, now)
+                self.keys.insert(name.clone(), now)
             }
         };
-        self.keys.add_reader(serial, id, |reader| self.clients.get(reader).is_some());
+        if self.keys.add_reader(serial, id, |reader| self.clients.get(reader).is_some()) && !hears_all {
+            self.begun.push(name);
+        }
+    }
+
+    /// Notes that a key's version is asked for just before a client's read. Returns the id for the answer, or `None`
+    /// if the question is not wanted.
+    pub(super) fn add_recent(&mut self, id: ClientId, name: Name, now: Instant) -> Option<ReadId> {
+        self.recent.add((id, name), now)
+    }
+
+    /// Takes the reply to a question for a key's version.
+    pub(in crate::redis::session) fn on_version(&mut self, read: ReadId, reply: Option<Reply>) {
+        let version = match reply {
+            _ if self.planted.is(Mutant::TrustRecentRead) => Some(Bytes::new()),
+            // A slice would keep the replies of the whole batch alive.
+            Some(Reply::Bulk(version)) => Some(Bytes::copy_from_slice(&version)),
+            Some(_) | None => None,
+        };
+        if let Some(reader) = self.recent.on_version(read, version) {
+            self.drop_reader(reader);
+        }
     }
 
     /// Invalidates a key for the clients that have read it. A write calls this as it starts, so that its client does
@@ -235,12 +266,15 @@ impl Tracker {
         self.followed.values_mut().for_each(|followed| followed.feed.on_names(now, request, names));
     }
 
-    /// Takes the outcome of a job that has asked for a key's expiry. After a failure the key counts as expired.
-    pub(in crate::redis::session) fn on_expiry(&mut self, serial: Serial, outcome: Outcome) {
+    /// Takes the outcome of one of the tracker's jobs. After a failure the key counts as expired or changed.
+    pub(in crate::redis::session) fn on_outcome(&mut self, number: u64, outcome: Outcome) {
         let reply = if let Outcome::Commands(_, mut replies) = outcome { replies.next() } else { None };
-        let left_ms = if let Some(Reply::Integer(left_ms)) = reply { left_ms } else { 0 };
         self.asking -= 1;
-        self.answers.push((serial, if self.planted.is(Mutant::TrackWithoutExpiry) { -1 } else { left_ms }));
+        if number & VERSION_JOB != 0 {
+            return self.on_version(number & !VERSION_JOB, reply);
+        }
+        let left_ms = if let Some(Reply::Integer(left_ms)) = reply { left_ms } else { 0 };
+        self.answers.push((number, if self.planted.is(Mutant::TrackWithoutExpiry) { -1 } else { left_ms }));
     }
 
     /// Does the work that is due. Call this before the sessions run, because they rely on the feeds' status.
@@ -256,7 +290,9 @@ impl Tracker {
         while self.steps < REDIS_TRACKING_STEPS_PER_TURN {
             if let Some(serial) = self.keys.expired(now) {
                 self.drop_entry(serial);
-            } else if !self.take_names() {
+            } else if let Some(reader) = self.recent.expire(now) {
+                self.drop_reader(reader);
+            } else if !self.take_names(now) {
                 let Some(serial) = self.excess() else { break };
                 self.drop_entry(serial);
             }
@@ -264,9 +300,19 @@ impl Tracker {
     }
 
     /// Asks the leaders when the newly tracked keys expire, so that this node can invalidate them at that time. The
-    /// polls for changed keys would report an expiry too late.
+    /// polls for changed keys would report an expiry too late. Also asks for the versions of the keys that were
+    /// reported after a recent read.
     #[inline]
-    pub(in crate::redis::session) fn ask_expiries(&mut self, jobs: &mut Vec<(JobId, Job)>) {
+    pub(in crate::redis::session) fn ask_leaders(&mut self, jobs: &mut Vec<(JobId, Job)>) {
+        for (read, Name { database, key }) in self.reported.drain(..) {
+            let mut commands = Box::<Commands>::default();
+            commands.push_version(&key);
+            jobs.push((
+                JobId { conn: Self::CONN, number: read | VERSION_JOB },
+                Job::Commands(database, commands),
+            ));
+            self.asking += 1;
+        }
         while self.asking < REDIS_TRACKING_ASKS_MAX
             && let Some((number, Name { database, key })) = self.keys.take_unasked()
         {
@@ -314,7 +360,13 @@ impl Tracker {
             return Some(Instant(0));
         }
         let due = |it: &Followed| if it.feed.names.is_empty() { it.feed.due } else { Instant(0) };
-        self.followed.values().map(due).chain(self.keys.deadline()).chain(self.targets.deadline()).min()
+        self.followed
+            .values()
+            .map(due)
+            .chain(
+                [self.keys.deadline(), self.recent.deadline(), self.targets.deadline()].into_iter().flatten(),
+            )
+            .min()
     }
 
     pub(in crate::redis::session) fn client_count(&self) -> usize {
@@ -326,7 +378,10 @@ impl Tracker {
     }
 
     fn is_idle(&self) -> bool {
-        self.followed.is_empty() && self.keys.len() == 0 && self.answers.is_empty()
+        self.followed.is_empty()
+            && self.keys.len() == 0
+            && self.answers.is_empty()
+            && self.recent.deadline().is_none()
     }
 
     /// The oldest entry, if the keys take more memory than they may. Without clients they may take none.
@@ -354,8 +409,9 @@ impl Tracker {
         }
     }
 
-    /// Takes one changed key of each database, and tells its readers and listeners. Returns whether there was any.
-    fn take_names(&mut self) -> bool {
+    /// Takes one changed key of each database, and tells its readers and listeners. A recent reader may have seen the
+    /// change, and stays until the key's version shows that it has not. Returns whether there was any key.
+    fn take_names(&mut self, now: Instant) -> bool {
         let before = self.steps;
         for (database, followed) in &mut self.followed {
             let Some(key) = followed.feed.names.pop_front() else { continue };
@@ -364,7 +420,18 @@ impl Tracker {
             let entry = self.keys.serial_of(&name).and_then(|serial| self.keys.remove(serial));
             let readers = entry.map(|entry| entry.readers).unwrap_or_default();
             self.steps += 1 + readers.len();
-            readers.into_iter().for_each(|id| self.clients.tell(id, database.keyspace(), &name.key));
+            for id in readers {
+                let may_ask = self.asking + self.reported.len() < REDIS_TRACKING_ASKS_MAX;
+                let Some(read) = may_ask.then(|| self.recent.on_report(id, &name)).flatten() else {
+                    self.clients.tell(id, database.keyspace(), &name.key);
+                    continue;
+                };
+                // The entry is new, because the old one may have had the expiry from before the change.
+                let serial =
+                    self.keys.serial_of(&name).unwrap_or_else(|| self.keys.insert(name.clone(), now));
+                self.keys.add_reader(serial, id, |_| true);
+                self.reported.push((read, name.clone()));
+            }
             for &id in &followed.listeners {
                 let Some(client) = self.clients.get(id) else { continue };
                 self.steps += 1 + client.prefixes.len() / 16;
@@ -374,6 +441,14 @@ impl Tracker {
             }
         }
         self.steps > before
+    }
+
+    /// Tells one reader of a key, unless that has been told since its read.
+    fn drop_reader(&mut self, (id, name): (ClientId, Name)) {
+        self.steps += 1;
+        if self.keys.remove_reader(&name, id) {
+            self.clients.tell(id, name.database.keyspace(), &name.key);
+        }
     }
 
     /// Removes an entry, and tells its readers.
