@@ -1,8 +1,8 @@
 //! The state that every part of the node may use: the time, the options, the table, pending rows, and the outputs.
 
 use super::disk_wait::{DiskWait, DiskWaits};
-use super::filter::Listeners;
 use super::io::{Lane, Output};
+use super::listeners::Listeners;
 use super::losses::Losses;
 use super::options::Options;
 use super::pending::{Owner, Pending, RowId, Wait};
@@ -18,7 +18,7 @@ use gtstore_protocol::limits::{PENDING_ROWS_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Now, RequestId};
-use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, TimeLeft};
+use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, Publication, TimeLeft};
 use gtstore_values::events::{Classes, Event};
 
 /// The request id of messages that have no entry in the table of pending requests. Their replies are handled by kind.
@@ -124,6 +124,11 @@ impl Base {
     /// Sends a request to a peer without a pending row. Any reply is handled by its kind alone.
     pub fn notify(&mut self, to: NodeId, lane: Lane, message: PeerRequest) {
         self.out.push(Output::Peer { to, lane, request: NO_ROW, message, may_wait: false });
+    }
+
+    /// See [`Listeners::receivers`].
+    pub fn receivers(&self, message: &Publication, since: u64) -> Option<u32> {
+        self.listeners.receivers(message, since, (self.view.epoch(), self.view.level(), self.options.planted))
     }
 
     /// Replies to a peer.

@@ -3,12 +3,9 @@
 //! A channel sets the bit of its name's hash, and a pattern that of the letters before its first wildcard. The hash is
 //! FNV-1a, which yields the hashes of all prefixes in one pass. It is part of the protocol between nodes.
 
-use bytes::Bytes;
 use gtstore_protocol::limits::channels::FILTER_BYTES;
-use gtstore_protocol::types::Epoch;
 use gtstore_protocol::wire::peer::{Audience, Publication, Topic};
 use gtstore_values::commands::glob;
-use std::cell::Cell;
 
 /// The longest prefix of a pattern that the filter uses. Each byte is one more bit to test for every message.
 const PREFIX_BYTES_MAX: usize = 24;
@@ -17,29 +14,6 @@ const SEED: u32 = 0x811c_9dc5;
 /// A bit of a filter.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Bit(u16);
-
-/// The filters of all members, from which PUBLISH in a script is answered. They are gathered only once a script has
-/// published.
-#[derive(Debug, Default)]
-pub struct Listeners {
-    /// The members' subscription filters, including this node's own. Empty filters match no message, and are left out.
-    pub filters: Vec<Bytes>,
-    /// The epoch of the table whose members have all reported their filters.
-    pub complete_in: Option<Epoch>,
-    /// Whether any member has a subscriber. This is kept up to date even before a script has published.
-    pub has_any: bool,
-    /// Whether a script has found the filters incomplete in this turn.
-    pub is_missed: Cell<bool>,
-}
-
-impl Listeners {
-    /// False if it is known that no member of the table of `epoch` has a subscriber for a message.
-    pub fn may_hear(&self, epoch: Epoch, message: &Publication) -> bool {
-        let is_complete = self.complete_in == Some(epoch);
-        self.is_missed.set(self.is_missed.get() || !is_complete);
-        !is_complete || self.filters.iter().any(|filter| passes(filter, message))
-    }
-}
 
 impl Bit {
     /// The bit that a subscription sets.

@@ -39,6 +39,7 @@ mod lapse;
 mod lasting;
 mod leave;
 pub mod limits;
+mod listeners;
 mod loans;
 mod losses;
 mod membership;

@@ -631,6 +631,9 @@ pub(crate) const SURVEY_WAIT_MS: u64 = 400;
 /// Longest wait of a subscriber's reply for the messages of an announced batch, in milliseconds. Their node may have
 /// died, and the subscriber may be a health check.
 pub const ANNOUNCED_WAIT_MS: u64 = SURVEY_WAIT_MS;
+/// How long the count of a channel's receivers is kept for the scripts that have asked, in milliseconds. Such a script
+/// may have to wait for a further count.
+pub(crate) const RECEIVERS_KEPT_MS: u64 = 2 * CHANNELS_WAIT_MS;
 /// How long published messages are kept for a node that does not acknowledge them, in milliseconds, and their most
 /// bytes. That bridges a stall or a broken link. Beyond it the node closes its subscribers.
 pub const CHANNELS_KEPT_MS: u64 = 10_000;

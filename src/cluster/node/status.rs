@@ -193,10 +193,17 @@ impl Node {
         move |sector| routes.of(sector).group
     }
 
-    /// False if it is known that no node has a subscriber for a message.
+    /// How many subscribers would get a script's message, by a question from the number `since` on. With `None` the
+    /// nodes are being asked, and the script must run again.
     #[must_use]
-    pub fn may_be_heard(&self, message: &gtstore_protocol::wire::peer::Publication) -> bool {
-        self.env.base.listeners.may_hear(self.env.base.view.epoch(), message)
+    pub fn receivers(&self, message: &gtstore_protocol::wire::peer::Publication, since: u64) -> Option<u32> {
+        self.env.base.receivers(message, since)
+    }
+
+    /// The number of the next question for the [receivers](Self::receivers) of a message.
+    #[must_use]
+    pub fn next_question(&self) -> u64 {
+        self.env.base.listeners.next_question()
     }
 
     /// The size of the pages of large collections.

@@ -145,6 +145,8 @@ macro_rules! with_feature_bugs {
         IgnoreAnnouncement,
         /// A read gets the old value of a key while a batch that changes it, and has messages, is undecided.
         ReadPastAnnouncement,
+        /// A script's PUBLISH answers with a count of receivers that was made before the script came.
+        ReuseReceivers,
         /// The reply to a pop counts as written while it is deferred behind that to a PUBLISH.
         DeliverHeldPop,
         /// A blocking pop takes an element for which another client has waited longer.

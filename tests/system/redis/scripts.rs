@@ -155,7 +155,7 @@ fn the_listings_of_a_script_show_its_own_writes() {
 }
 
 #[test]
-fn publish_in_a_script_answers_0_only_while_nobody_listens() {
+fn publish_in_a_script_counts_its_receivers() {
     // The second script uses keys of several groups, and so runs at the node that was asked.
     const SCRIPTS: [&str; 2] = [
         "return redis.call('publish', ARGV[1], 'm')",
@@ -168,14 +168,14 @@ fn publish_in_a_script_answers_0_only_while_nobody_listens() {
             |client: &mut Client| SCRIPTS.map(|text| eval(client, text, &["1", "k", channel]).to_string());
         all.iter_mut().flat_map(both).collect()
     };
-    wait_until("the filters", || (counts("news") == ["0"; 8]).then_some(()));
+    assert_eq!(counts("news"), ["0"; 8]);
     let [mut listener, mut matcher] = [2, 3].map(|at| Client::of(&mut cluster.nodes[at]));
     listener.run("SUBSCRIBE news");
     assert_eq!([counts("news"), counts("room.1")], [["1"; 8], ["0"; 8]]);
-    matcher.run("PSUBSCRIBE room.*");
-    assert_eq!(counts("room.1"), ["1"; 8]);
+    matcher.run("PSUBSCRIBE *s");
+    assert_eq!([counts("news"), counts("room.1")], [["2"; 8], ["0"; 8]]);
     drop(listener);
-    wait_until("the end of the subscription", || (counts("news") == ["0"; 8]).then_some(()));
+    wait_until("the end of the subscription", || (counts("news") == ["1"; 8]).then_some(()));
 }
 
 #[test]

@@ -35,7 +35,9 @@ pub(super) fn posts() -> Vec<(&'static str, PeerRequest)> {
     let redirected = Post { items: vec![(7, invalidation)], ..post.clone() };
     let question = Survey { subject: 1, words: vec!["all".into()] };
     let survey = Post { interest: None, items: vec![(7, Item::Survey(question))], ..post.clone() };
-    let notices = Post { items: vec![(7, Item::LostEvents), (8, Item::Sent(9))], ..survey.clone() };
+    let asked = Publication { audience: Audience::All, channel: "news".into(), payload: "".into() };
+    let items = vec![(7, Item::LostEvents), (8, Item::Sent(9)), (10, Item::Receivers(asked))];
+    let notices = Post { items, ..survey.clone() };
     let posts = [("", post), ("invalidation", redirected), ("survey", survey), ("notices", notices)];
     posts.map(|(name, post)| (name, PeerRequest::Post(Box::new(post)))).into()
 }

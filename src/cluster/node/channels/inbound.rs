@@ -125,7 +125,7 @@ impl Inbound {
 /// message must match it, and a PUBSUB query concerns every node that has a subscription. The others need none.
 pub(super) fn is_for(filter: &[u8], item: &Item) -> bool {
     match item {
-        Item::Message(message) => passes(filter, message),
+        Item::Message(message) | Item::Receivers(message) => passes(filter, message),
         Item::Names { .. } | Item::Counts { .. } | Item::LostEvents => !filter.is_empty(),
         Item::Survey(_) | Item::Invalidation(_) | Item::Sent(_) => true,
     }

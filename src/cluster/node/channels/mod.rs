@@ -31,7 +31,7 @@ use gtstore_protocol::types::{Epoch, Health, Incarnation, Instant, NodeId};
 use gtstore_protocol::wire::codec::SHARED_BYTES_MIN;
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, Origin};
 use gtstore_protocol::wire::peer::{
-    Audience, ClusterReply, Interest, Item, PeerRequest, Post, Receipt, Survey,
+    Audience, ClusterReply, Interest, Item, PeerRequest, Post, Receipt, Survey, Tally,
 };
 use inbound::{Inbound, is_for};
 use link::Link;
@@ -40,6 +40,8 @@ use waits::{Wait, Waits};
 
 /// The key of this node itself in `links`. Its own messages take the same way as all others, without the network.
 const HERE: NodeId = NodeId(0);
+/// The bit in the ticket of a script's question for the receivers of a message. The Redis port's tickets lack it.
+const QUESTION: u64 = 1 << 63;
 
 #[derive(Debug)]
 pub(super) struct Channels {
@@ -176,6 +178,18 @@ impl Channels {
         if self.keeps_listeners {
             self.note_listeners(&mut env.base);
         }
+        self.waits.events.retain(|event| match event {
+            ChannelEvent::Done { ticket, tallies } if ticket & QUESTION != 0 => {
+                let count = |it: &Tally| if let Tally::Delivered { count, .. } = it { *count } else { 0 };
+                let sum = tallies.iter().map(count).fold(0, u32::saturating_add);
+                env.base.listeners.on_answer(ticket & !QUESTION, sum, now);
+                false
+            }
+            ChannelEvent::Done { .. }
+            | ChannelEvent::Item { .. }
+            | ChannelEvent::Missed { .. }
+            | ChannelEvent::Announced { .. } => true,
+        });
         if !self.waits.events.is_empty() {
             env.base.out.push(Output::Channels(std::mem::take(&mut self.waits.events)));
         }
@@ -202,6 +216,19 @@ impl Channels {
             self.tell(None, env);
         }
         self.flush(env);
+    }
+
+    /// Sends the questions that scripts have left in this turn.
+    #[inline]
+    fn ask_receivers(&mut self, env: &mut Env) {
+        let questions = env.base.listeners.take_unsent();
+        if !questions.is_empty() {
+            self.follow_table(env);
+            for (number, message) in questions {
+                self.send(Some(number | QUESTION), Item::Receivers(message), env);
+            }
+            self.flush(env);
+        }
     }
 
     fn note_listeners(&self, base: &mut Base) {

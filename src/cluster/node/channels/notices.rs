@@ -39,8 +39,8 @@ impl Channels {
         self.interest.notify
     }
 
-    /// Publishes the keyspace notifications for the writes that this turn has committed. Also requests the peers'
-    /// subscription filters if a script has run PUBLISH in this turn while some of them were unknown.
+    /// Publishes the keyspace notifications for the writes that this turn has committed. Also asks the peers for what
+    /// the PUBLISH of a script has lacked in this turn: their subscription filters, and their receivers.
     #[inline]
     pub(crate) fn end_turn(&mut self, env: &mut Env) {
         if !env.base.events.is_empty() {
@@ -54,6 +54,7 @@ impl Channels {
         if env.base.listeners.is_missed.take() {
             self.gather_listeners(env);
         }
+        self.ask_receivers(env);
     }
 
     /// Looks for peers that have gone down or restarted since the last look. Any of them may have led some keys, and

@@ -27,8 +27,8 @@ pub trait Surroundings: std::fmt::Debug {
     /// The Lua interpreter; `None` if scripts cannot run here.
     fn interpreter(&self) -> Option<&Interpreter>;
 
-    /// False if it is known that no node has a subscriber for a message.
-    fn may_be_heard(&self, message: &Publication) -> bool;
+    /// How many subscribers would get a message. Until they are counted this is 1, and the results are discarded.
+    fn receivers(&self, message: &Publication) -> u32;
 
     /// How many copies every acknowledged write has.
     fn write_quorum(&self) -> u8;

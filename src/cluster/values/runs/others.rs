@@ -17,8 +17,8 @@ pub struct Outside<'a> {
     pub fetch: &'a dyn Fn(&Bytes) -> Option<Held>,
     /// The Lua interpreter; `None` if this node runs no scripts.
     pub scripts: Option<&'a Interpreter>,
-    /// See [`Surroundings::may_be_heard`].
-    pub may_be_heard: &'a dyn Fn(&Publication) -> bool,
+    /// See [`Surroundings::receivers`].
+    pub receivers: &'a dyn Fn(&Publication) -> u32,
     /// See [`Surroundings::write_quorum`].
     pub write_quorum: u8,
     /// The name of the keyspace.
@@ -100,8 +100,8 @@ impl Surroundings for Others<'_> {
         self.outside.scripts
     }
 
-    fn may_be_heard(&self, message: &Publication) -> bool {
-        (self.outside.may_be_heard)(message)
+    fn receivers(&self, message: &Publication) -> u32 {
+        (self.outside.receivers)(message)
     }
 
     fn write_quorum(&self) -> u8 {

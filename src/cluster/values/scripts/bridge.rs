@@ -204,8 +204,7 @@ impl<'b, 'v> Bridge<'b, 'v> {
         self.view.surroundings().map_or(1, |it| it.write_quorum())
     }
 
-    /// Keeps a message until the commit. Its subscribers cannot be counted before that, so the reply is 1 unless it is
-    /// known that there are none.
+    /// Keeps a message until the commit, and answers how many subscribers it has now.
     fn publish(&mut self, topic: Topic, channel: &Bytes, payload: &Bytes) -> Result<Reply, Reply> {
         if channel.len() > CHANNEL_BYTES_MAX {
             return Err(Reply::error(format!(
@@ -224,7 +223,7 @@ impl<'b, 'v> Bridge<'b, 'v> {
         self.published.push(message);
         let audience = if topic == Topic::ShardChannel { Audience::Shard } else { Audience::All };
         let message = Publication { audience, channel: channel.clone(), payload: payload.clone() };
-        Ok(self.view.surroundings().is_none_or(|it| it.may_be_heard(&message)).into())
+        Ok(Reply::Integer(self.view.surroundings().map_or(0, |it| it.receivers(&message)).into()))
     }
 
     fn check_rights(&self, call: &Call) -> Result<(), Reply> {

@@ -74,7 +74,7 @@ impl Leader {
             Some(Outside {
                 fetch: &fetch,
                 scripts: Some(&self.scripts),
-                may_be_heard: &|_| true,
+                receivers: &|_| 1,
                 write_quorum: 2,
                 keyspace: "redis-3",
             }),

@@ -63,7 +63,7 @@ enum Stage {
     Queued,
     /// The task is first in its queue, and has taken on the work of those behind it.
     Ready,
-    /// The task is paused until the cluster's time is known.
+    /// The task is paused until the cluster's time is known, or the receivers of a script's messages are counted.
     Waiting,
     Fetching(Vec<Name>),
     /// A script has called a command that lists keys, and the listing is under way.
@@ -295,6 +295,7 @@ impl Across {
             seed: cx.seed,
             page_bytes: cx.local.node.page_bytes(),
             notifies: cx.local.node.classes().is_on(),
+            first_question: cx.local.node.next_question(),
         };
         let mut tried = try_all(&self.works, &self.snapshots, *self.options.get_or_insert(fresh), cx);
         self.works.truncate(tried.replies.len());
@@ -313,7 +314,7 @@ impl Across {
             return Ok(Next::Become(Box::new(task)));
         }
         match listing {
-            None if wanted.is_empty() => {
+            None if wanted.is_empty() && !tried.notes.values().any(|notes| notes.lacks_receivers) => {
                 cx.count(tried.lookups);
                 self.commit(tried, cx)
             }
@@ -322,6 +323,8 @@ impl Across {
                 let task = Box::new(Listing::for_script(database.clone(), lack.clone()));
                 self.list(ScriptListing { database, lack, task, began_ms: cx.age_ms }, Ok(Vec::new()), cx)
             }
+            // The pauses grow, since each is followed by another trial.
+            None if wanted.is_empty() => Ok(Next::Pause(1 + (cx.age_ms - self.attempt_ms) / 8)),
             Some(_) | None => Ok(self.fetch(wanted)),
         }
     }

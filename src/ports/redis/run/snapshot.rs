@@ -46,6 +46,8 @@ pub(super) struct TrialOptions {
     pub(super) page_bytes: usize,
     /// Keyspace notifications are on.
     pub(super) notifies: bool,
+    /// The receivers of messages are counted by the node's questions from this number on.
+    pub(super) first_question: u64,
 }
 
 /// One execution of commands on a snapshot. Their changes are noted, and the snapshot stays as it is.
@@ -67,6 +69,8 @@ pub(super) struct Notes {
     /// The keys that must be fetched, each with the B-tree pages that are needed of its collection.
     pub(super) wanted: BTreeMap<Key, Vec<Bytes>>,
     pub(super) wanted_listing: Option<Lack>,
+    /// Whether the node is still counting the receivers of a script's message.
+    pub(super) lacks_receivers: bool,
     pub(super) used: BTreeMap<Key, Used>,
 }
 
@@ -207,8 +211,10 @@ impl Surroundings for Trial<'_> {
         Some(self.cx.scripts)
     }
 
-    fn may_be_heard(&self, message: &Publication) -> bool {
-        self.cx.local.node.may_be_heard(message)
+    fn receivers(&self, message: &Publication) -> u32 {
+        let count = self.cx.local.node.receivers(message, self.options.first_question);
+        self.notes.borrow_mut().lacks_receivers |= count.is_none();
+        count.unwrap_or(1)
     }
 
     fn write_quorum(&self) -> u8 {

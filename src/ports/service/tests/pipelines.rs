@@ -324,7 +324,13 @@ fn race(planted: Planted, (before, commands): (&str, &str), node: u32, first_hop
 
 #[test]
 fn a_subscriber_gets_a_message_between_the_old_value_and_the_new() {
-    let all = [("PING", "INCR a;PUBLISH c m;SET k new"), ("PING", "MULTI;SET k new;PUBLISH c m;EXEC;PING")];
+    let all = [
+        ("PING", "INCR a;PUBLISH c m;SET k new"),
+        ("PING", "MULTI;SET k new;PUBLISH c m;EXEC;PING"),
+        ("WATCH k", "MULTI;PUBLISH c m;SET k new;EXEC"),
+        ("PING", "EVAL \"redis.call('publish', 'c', 'm') redis.call('set', 'k', 'new')\" 0"),
+        ("PING", "EVAL \"redis.call('publish', 'c', 'm')\" 0;SET k new"),
+    ];
     for commands in all {
         let is_in_order = |planted| {
             let mut races = [1, 2, 3].into_iter().flat_map(|node| [(node, 0), (node, 1)]);
@@ -346,10 +352,12 @@ fn pubsub_commands_wait_for_announced_messages_but_not_for_a_node_that_stalls() 
         stage.cluster.hold(|(_, from, to)| (from, to) == (1, 2));
         send(&mut stage, worker, "DEL k;PUBLISH c first;SET k 1");
         stage.pass(20);
+        stage.cluster.pause(2);
+        stage.cluster.hold(|_| false);
         assert_eq!(stage.ask(other, "GET k"), "1");
         stage.send(other, "PUBLISH c second");
         stage.pass(stall_ms);
-        stage.cluster.hold(|_| false);
+        stage.cluster.resume(2);
         stage.pass(100);
         assert_eq!([messages(&mut stage, listener), stage.heard(other)], [expected, ":1"]);
     }
@@ -400,5 +408,25 @@ fn the_subscribers_of_notifications_are_closed_when_a_failed_proposal_is_chosen_
         stage.pass(1000);
         assert_eq!(stage.heard(subscribers[0]), "");
         assert_eq!(subscribers.map(|it| stage.is_closed(it)), [is_sound, false]);
+    }
+}
+
+#[test]
+fn a_script_counts_the_receivers_that_its_message_has_now() {
+    let publish = "return redis.call('publish', 'c', 'm')";
+    // A script that lists keys runs at its client's node.
+    for script in [format!("EVAL \"{publish}\" 0"), format!("EVAL \"redis.call('dbsize') {publish}\" 0")] {
+        for (planted, count) in [(Planted::NONE, ":3"), (Planted::one(Mutant::ReuseReceivers), ":0")] {
+            let mut stage = warm(planted);
+            let [client, monitor] = [2, 3].map(|node| stage.redis(node, REDIS_PORT));
+            stage.ask(monitor, "PSUBSCRIBE *:alerts");
+            assert_eq!(stage.ask(client, &script), ":0");
+            stage.pass(100);
+            let listeners = [1, 3].map(|node| subscriber(&mut stage, node));
+            stage.ask(monitor, "PSUBSCRIBE c*");
+            assert_eq!(stage.ask(client, &script), count);
+            stage.pass(100);
+            assert_eq!(listeners.map(|it| messages(&mut stage, it)), ["m", "m"]);
+        }
     }
 }

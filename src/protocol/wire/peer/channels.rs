@@ -71,6 +71,8 @@ pub enum Item {
     LostEvents,
     /// Follows the messages of the [announced](Announcement) batch with this id. It needs level 13.
     Sent(u64),
+    /// Asks how many subscribers would get a message, whose payload is left out. It needs level 13.
+    Receivers(Publication),
 }
 
 /// A leader's notice that a batch has taken effect, and that the node which has sent it will now publish its messages.
@@ -173,7 +175,7 @@ impl Item {
     pub fn bytes(&self) -> usize {
         ITEM_OVERHEAD_BYTES
             + match self {
-                Self::Message(message) => {
+                Self::Message(message) | Self::Receivers(message) => {
                     let guard = match &message.audience {
                         Audience::Readers { keyspace, key } => keyspace.len() + key.len(),
                         Audience::All | Audience::Shard => 0,
@@ -221,6 +223,7 @@ enums! {
         5 => Invalidation(invalidation),
         6 => LostEvents,
         7 => Sent(batch),
+        8 => Receivers(message),
     }
     Audience, "audience" {
         1 => All,

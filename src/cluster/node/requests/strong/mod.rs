@@ -223,6 +223,9 @@ impl Strong {
                 None => {}
             }
         }
+        if std::mem::take(&mut env.base.listeners.has_news) {
+            self.jobs.end_pauses();
+        }
         self.take_decisions(env);
         self.pacing.admit(&mut self.jobs, env);
         while !self.jobs.ready.is_empty() || self.leader.has_work(env) {

@@ -39,6 +39,8 @@ pub(super) struct Delivery {
     pub(super) steps: usize,
     /// The last channel or pattern that was handled, if the delivery was interrupted at the end of a turn.
     after: Option<Name>,
+    /// Whether the message's receivers are only counted, for a script.
+    only_counts: bool,
     count: u32,
     is_behind: bool,
     names: Vec<Bytes>,
@@ -60,7 +62,10 @@ impl Delivery {
     ) -> Option<Tally> {
         self.steps += REDIS_DELIVERY_STEPS_PER_VISIT;
         let tally = match item {
-            Item::Message(message) => self.publish((message, published), registry, readers)?,
+            Item::Message(message) | Item::Receivers(message) => {
+                self.only_counts = matches!(item, Item::Receivers(_));
+                self.publish((message, published), registry, readers)?
+            }
             Item::Names { topic, pattern } => self.list(*topic, pattern.as_deref(), registry)?,
             Item::Counts { topic, names } => {
                 self.steps += names.len() * REDIS_DELIVERY_STEPS_PER_VISIT;
@@ -172,12 +177,15 @@ impl Delivery {
             {
                 continue;
             }
+            self.count += 1;
+            if self.only_counts {
+                continue;
+            }
             encode_push(&words, session.choices.protocol, &mut session.out);
             session.caller.iter().for_each(|caller| caller.charge(readers.now, 0, bytes));
             session.subscriber.fed_at = Some(readers.now);
             session.touch(readers.touched);
             self.is_behind |= session.subscriber.is_behind(readers.now);
-            self.count += 1;
             readers.metrics.delivered += 1;
         }
     }

@@ -399,7 +399,7 @@ pub(super) fn checked_name(name: &Bytes) -> Result<(), Reply> {
 /// Checks that a pub/sub message or query fits into a message between nodes, and returns it.
 fn checked(item: Item) -> Result<Item, Reply> {
     match &item {
-        Item::Message(message) => checked_name(&message.channel)?,
+        Item::Message(message) | Item::Receivers(message) => checked_name(&message.channel)?,
         Item::Names { pattern, .. } => pattern.iter().try_for_each(checked_name)?,
         Item::Counts { names, .. } => names.iter().try_for_each(checked_name)?,
         Item::Survey(_) | Item::Invalidation(_) | Item::LostEvents | Item::Sent(_) => {}

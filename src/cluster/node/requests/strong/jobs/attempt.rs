@@ -227,9 +227,11 @@ impl<'a> Attempt<'a> {
     }
 
     /// Runs Redis commands that may use further keys. These keys are added to `reached`, in the order of first use.
+    /// The receivers of their messages are counted by questions from the number `since` on.
     pub fn with_any_key<T>(
         &mut self,
         reached: &mut Vec<Reached>,
+        since: u64,
         env: &mut Env,
         run: impl FnOnce(&PageCache<'_>, Outside<'_>) -> T,
     ) -> Result<T, Later> {
@@ -284,9 +286,12 @@ impl<'a> Attempt<'a> {
                     Outside {
                         fetch: &|key| fetch(&mut source.0.borrow_mut(), key),
                         scripts: scripts.as_deref(),
-                        may_be_heard: &|message| {
-                            let source = source.0.borrow();
-                            source.env.base.listeners.may_hear(source.env.base.view.epoch(), message)
+                        receivers: &|message| {
+                            let source = &mut *source.0.borrow_mut();
+                            source.env.base.receivers(message, since).unwrap_or_else(|| {
+                                source.later.get_or_insert(Later::Pause);
+                                1
+                            })
                         },
                         write_quorum,
                         keyspace: keyspace.map_or("", |keyspace| &keyspace.name),

@@ -27,6 +27,7 @@ use gtstore_values::register::{Holder, Operation, Ran, Register, Rules, is_reser
 use gtstore_values::runs::{Batch, is_address};
 use gtstore_values::scripts::is_script_key;
 use gtstore_values::single_key::Paging;
+use std::ops::Range;
 
 /// Copies keys and small values into shared blocks, which saves two allocations for each.
 #[derive(Debug, Default)]
@@ -70,6 +71,9 @@ pub struct Call {
     pub is_long: bool,
     /// Whether the batch of Redis commands has had to wait for a page, or for a key that a script uses.
     pub is_cold: bool,
+    /// The questions for the receivers of messages that the node has asked between the call's arrival and the last
+    /// attempt in which one of its scripts had such a message.
+    pub questions: Range<u64>,
     /// Whether the call restores a page of a collection.
     pub is_for_page: bool,
     /// The answer to send if a majority accepts the proposal that the request is part of.
@@ -110,6 +114,7 @@ impl Call {
         arena: &mut Arena,
         env: &Env,
     ) -> Result<Self, Rejection> {
+        let question = env.base.listeners.next_question();
         let mut call = Self {
             to,
             checked: *checked,
@@ -124,6 +129,7 @@ impl Call {
             commands: 0,
             is_long: false,
             is_cold: false,
+            questions: question..question,
             is_for_page: false,
             outcome: None,
             started: env.now(),

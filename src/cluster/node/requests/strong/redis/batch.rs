@@ -24,6 +24,9 @@ impl Leader {
         let JobParts { key: address, work: Work::Call(call), reads, .. } = job.split() else {
             return Err(Later::Never);
         };
+        if env.base.listeners.awaits(call.questions.clone()) {
+            return Err(Later::Pause);
+        }
         if let Some(batch) = call.batch.as_mut().filter(|_| writes) {
             let keyspace = scope.keyspace();
             batch.has_reply_register = rules.has_reply_registers;
@@ -88,12 +91,17 @@ impl Leader {
         let held = keys.iter().map(|used| used.as_ref().map(|used| used.register.held())).collect();
         keys.resize_with(batch.keys().len(), || None);
         let setting = rules.setting(writes);
+        env.base.listeners.is_heard.set(false);
         let ran = match batch.reaches() {
-            true => attempt.with_any_key(&mut reached, env, |page_cache, outside| {
+            true => attempt.with_any_key(&mut reached, call.questions.start, env, |page_cache, outside| {
                 batch.run_with(held, setting, Some(page_cache), Some(outside))
             }),
             false => attempt.with_pages(env, |page_cache| batch.run(held, setting, Some(page_cache))),
         };
+        let is_heard = env.base.listeners.is_heard.get();
+        if is_heard {
+            call.questions.end = env.base.listeners.next_question();
+        }
         call.is_cold |= ran.is_err();
         let (mut timings, mut ran) = (call.stop_timing(address, env), ran?);
         keys.extend(reached.iter_mut().map(Reached::take).map(Some));
@@ -135,7 +143,7 @@ impl Leader {
             }
             None => attempt.confirm(keys.iter().flatten()),
         };
-        if batch.has_messages()
+        if (batch.has_messages() || is_heard)
             && env.base.listeners.has_any
             && let (&Needs::Flight(flight), Some((sender, _))) = (&needs, sender_of(address))
         {
