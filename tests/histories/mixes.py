@@ -29,7 +29,7 @@ TOPICS = {
 # The ways to send commands, beside one at a time.
 FORMS = ["pipelines", "multi", "watch", "scripts"]
 # What may race with a message. Otherwise one connection publishes, and one subscribes beforehand and only listens.
-RACES = ["publishers", "subscribers", "resubscribing", "reading-subscribers"]
+RACES = ["publishers", "subscribers", "resubscribing", "reading-subscribers", "events-with-messages"]
 # What the first connection sends in a large round.
 SIZES = ["12000-keys", "long-values", "long-pipelines", "2000-keys"]
 KEYS = {"$s": ["a", "b", "c"], "$l": ["l", "m"], "$e": ["s", "t"]}
@@ -67,6 +67,10 @@ class Mix:
         self.size = size if number % LARGE_EVERY == 0 and size not in without else None
         if self.size not in (None, "long-pipelines"):
             self.topics = ["keys"]
+        has_pubsub = "messages" in self.topics or "events" in self.topics
+        self.races = [it for it in RACES if has_pubsub and random.random() < 0.6 and it not in without]
+        if "messages" in self.topics and "events-with-messages" not in self.races:
+            self.topics = [it for it in self.topics if it != "events"]
         self.templates = [it.split() for topic in self.topics for it in TOPICS[topic].split("|")]
         # The subscribers of the last round may not be gone yet, so each round has its own channels.
         self.names = KEYS | {"$c": [f"p:{self.name}", f"q:{self.name}"], "$f": ["f", "g", "h"], "$t": ["0", "0.002"]}
@@ -76,7 +80,6 @@ class Mix:
             self.subscriptions += [["PSUBSCRIBE", random.choice(["p?", "*:"]) + self.name], ["PSUBSCRIBE", "*:no"]]
         if "events" in self.topics:
             self.subscriptions += [["SUBSCRIBE", f"__keyspace@0__:{it}"] for it in KEYS["$s"]]
-        self.races = [it for it in RACES if self.subscriptions and random.random() < 0.6 and it not in without]
 
     def __str__(self) -> str:
         return " ".join([*self.topics, *self.forms, *self.races, *filter(None, [self.size])])
