@@ -67,7 +67,7 @@ fn read_keys(input: &mut Input, sink: &mut Sink<'_>) -> io::Result<()> {
                 ));
             }
             Item::LeftOut(what) => {
-                sink.leave_out(&format!("{what} was left out, since GTStore cannot hold it"))
+                sink.leave_out(&format!("{what} was left out, since GTStore cannot hold it"));
             }
             Item::SlotImport => {
                 sink.note("the server was taking over slots, and had only some of their keys");

@@ -187,7 +187,7 @@ impl<'a> Scan<'a> {
             match reply {
                 Reply::Nil => {}
                 Reply::Bulk(ref payload) if let Some(payload) = readable(payload) => {
-                    payloads[at] = Some(payload)
+                    payloads[at] = Some(payload);
                 }
                 _ => others.push(at),
             }
