@@ -59,6 +59,8 @@ pub struct Base {
     /// The classes of keyspace notifications that are enabled. `events` has those that this turn has committed.
     pub classes: Classes,
     pub events: Vec<(KeyspaceId, Key, Event)>,
+    /// The id under which `events` have been announced, if they have.
+    pub events_id: Option<u64>,
     /// Whether a proposal with keyspace notifications has failed in this turn. A later term may still choose it.
     pub has_lost_events: bool,
     pub listeners: Listeners,
@@ -97,6 +99,7 @@ impl Base {
             read_pool: Pool::default(),
             classes: options.classes,
             events: Vec::new(),
+            events_id: None,
             has_lost_events: false,
             listeners: Listeners::default(),
             losses: Losses::default(),

@@ -7,7 +7,8 @@
 use crate::base::Requester;
 use crate::env::Env;
 use crate::io::Output;
-use gtstore_protocol::types::RequestId;
+use gtstore_protocol::ring::Level;
+use gtstore_protocol::types::{NodeId, RequestId};
 use gtstore_protocol::wire::local::ChannelEvent;
 use gtstore_protocol::wire::peer::{Announcement, ClusterReply};
 
@@ -18,6 +19,19 @@ impl Env {
             self.base.reply(Requester { conn, request: RequestId(0) }, ClusterReply::Announced(announcement));
         }
         self.hear_announcement(announcement);
+    }
+
+    /// Announces the keyspace notifications of this turn, unless that is done. The node sends them itself at the end of
+    /// the turn, so the announcement names no sender.
+    pub(crate) fn announce_events(&mut self) {
+        if self.base.events_id.is_none()
+            && self.base.listeners.has_any
+            && self.base.view.level() >= Level::THIRTEEN
+        {
+            let batch = u64::from(self.me().0) << 48 ^ self.now().0;
+            self.base.events_id = Some(batch);
+            self.announce(Announcement { sender: NodeId(0), batch });
+        }
     }
 
     /// Passes an announcement to the Redis port.

@@ -111,6 +111,9 @@ impl Channels {
                 }
             }
         }
+        if let Some(id) = env.base.events_id.take() {
+            self.send(None, Item::Sent(id), env);
+        }
         self.flush(env);
     }
 }

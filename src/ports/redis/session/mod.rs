@@ -366,17 +366,14 @@ impl Sessions {
             self.timers.pop_first();
             self.update(conn, |session| session.wake_at = None);
         }
-        if self.shared.hub.has_events() {
-            self.run_hub(now, host);
-        }
         self.shared.figures.traffic.sample(now.mono);
         self.shared.tracker.advance(now.mono, host);
         self.poll_queues(now.mono, host);
-        while let Some(conn) = self.next_runnable() {
-            // The session is taken out of the map, so that its commands can look at the other sessions.
-            let Some(mut session) = self.sessions.remove(&conn) else { continue };
-            self.serve(now, host, &mut session);
-            self.sessions.insert(conn, session);
+        // The replies go first. One that no announcement holds back may be older than the messages that have come.
+        self.run_sessions(now, host);
+        if self.shared.hub.has_events() {
+            self.run_hub(now, host);
+            self.run_sessions(now, host);
         }
         // This follows the sessions, so that a new subscriber's master is noted in the turn in which it has subscribed.
         if self.shared.switches.deadline().is_some_and(|due| due <= now.mono) {
@@ -529,6 +526,15 @@ impl Sessions {
             if !self.answer_survey(now, host) {
                 return self.conclude_surveys(now, host);
             }
+        }
+    }
+
+    fn run_sessions(&mut self, now: Now, host: &dyn Host) {
+        while let Some(conn) = self.next_runnable() {
+            // The session is taken out of the map, so that its commands can look at the other sessions.
+            let Some(mut session) = self.sessions.remove(&conn) else { continue };
+            self.serve(now, host, &mut session);
+            self.sessions.insert(conn, session);
         }
     }
 

@@ -291,7 +291,7 @@ fn a_publisher_that_is_subscribed_gets_its_replies_whole_and_in_order() {
 fn reading_subscriber(stage: &mut Stage, node: u32) -> Client {
     let client = stage.redis(node, REDIS_PORT);
     stage.ask(client, "HELLO 3");
-    assert_eq!(stage.ask(client, "SUBSCRIBE c"), ">3 subscribe c :1");
+    stage.ask(client, "SUBSCRIBE c __keyspace@0__:k");
     client
 }
 
@@ -312,7 +312,10 @@ fn race(planted: Planted, (before, commands): (&str, &str), node: u32, first_hop
                 stage.send(watcher, "GET k");
             }
             stage.until(|_| Some(()));
-            let words = stage.heard(watcher).replace(">3 message c ", "");
+            let words = stage
+                .heard(watcher)
+                .replace(">3 message c ", "")
+                .replace(">3 message __keyspace@0__:k set", "m");
             is_reading &= !(words.contains("old") || words.contains("new"));
             heard.extend(words.split_whitespace().map(str::to_owned));
         }
@@ -339,6 +342,16 @@ fn a_subscriber_gets_a_message_between_the_old_value_and_the_new() {
         assert!(is_in_order(Planted::NONE), "{commands:?}");
         for mutant in [Mutant::IgnoreAnnouncement, Mutant::ReadPastAnnouncement] {
             assert!(!is_in_order(Planted::one(mutant)), "{commands:?}: {mutant:?}");
+        }
+    }
+}
+
+#[test]
+fn a_subscriber_gets_a_notification_between_the_old_value_and_the_new() {
+    for write in ["SET k new", "MSET k new other 1"] {
+        for (node, hop) in [1, 2, 3].into_iter().flat_map(|node| [(node, 0), (node, 1)]) {
+            let heard = race(Planted::NONE, ("CONFIG SET notify-keyspace-events K$", write), node, hop);
+            assert_eq!(heard.trim_start_matches("old "), "m new", "{write} at {node}, from hop {hop}");
         }
     }
 }

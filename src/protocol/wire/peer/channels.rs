@@ -78,6 +78,7 @@ pub enum Item {
 /// A leader's notice that a batch has taken effect, and that the node which has sent it will now publish its messages.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Announcement {
+    /// It is 0 for the keyspace notifications of one turn, which the leader publishes itself.
     pub sender: NodeId,
     /// The batch's random seed, which serves as its id.
     pub batch: u64,

@@ -246,7 +246,10 @@ impl Hub {
         targets: &mut Targets,
     ) -> Vec<ConnId> {
         let mut woken = Vec::new();
-        while let Some(event) = self.inbox.front().filter(|_| !self.delivery.has_used_turn()) {
+        // A reply that has waited for some messages goes before the later ones.
+        while let Some(event) =
+            self.inbox.front().filter(|_| woken.is_empty() && !self.delivery.has_used_turn())
+        {
             match event {
                 ChannelEvent::Item { origin, item: Item::Invalidation(message), .. } => {
                     self.orders

@@ -124,7 +124,8 @@ impl Flights {
     /// Whether reads may pass the undecided frames, and get the old values. Their replies could otherwise follow an
     /// announcement, and so the message that tells of the new values.
     pub fn may_be_passed(&self, base: &Base) -> bool {
-        self.iter().all(|(_, flight)| flight.announcements.is_empty())
+        !base.listeners.has_any
+            || self.iter().all(|(_, flight)| flight.announcements.is_empty() && flight.events.is_empty())
             || base.is_planted(Mutant::ReadPastAnnouncement)
     }
 

@@ -132,7 +132,10 @@ impl Leader {
                 || env.is_planted(Mutant::NotifyUndecided);
             env.traffic.keys.expired += u64::from(is_committed && event == Event::EXPIRED);
             match env.base.classes.sends(event) {
-                true if is_committed => env.base.events.push((keyspace, key, event)),
+                true if is_committed => {
+                    env.base.events.push((keyspace, key, event));
+                    env.announce_events();
+                }
                 true => env.base.has_lost_events = !env.is_planted(Mutant::DropEventsInSilence),
                 false => {}
             }
