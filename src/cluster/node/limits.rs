@@ -241,6 +241,8 @@ pub(crate) const VISITS_AT_ONCE: usize = 8;
 pub(crate) const VISIT_AGAIN_MS: u64 = 60_000;
 /// Most answers to PFCOUNT that a leader remembers. Each takes 24 bytes.
 pub(crate) const SKETCH_COUNTS_MAX: usize = 4096;
+/// The streams whose quiet changes a leader remembers for WATCH, with about 48 bytes for each.
+pub(crate) const QUIET_STREAMS_MAX: usize = 16_384;
 /// Most keys that a leader walks for one count of keys, which takes about two milliseconds. The other sectors are asked
 /// for again, and a sector that has more keys and needs a walk is listed instead.
 pub(crate) const COUNT_LOOKS_MAX: usize = 32_768;

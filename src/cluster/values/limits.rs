@@ -177,3 +177,5 @@ pub(crate) const STREAM_READ_MEMORY_PART: usize = 48;
 pub(crate) const TOKEN_BYTES_MAX: usize = 64;
 /// The most loans that such a push reads. A mutex has one.
 pub(crate) const TOKEN_LOANS_MAX: usize = 8;
+/// Most keys that a batch names if it asks for a long step. A request has no more words.
+pub(crate) const LONG_BATCH_KEYS_MAX: usize = 1 << 18;

@@ -69,7 +69,7 @@ impl Call {
             Right::Channels => needs.extend(self.channel_needs()),
             Right::ReadAll => needs.push(Need::Read(Keys::All)),
         }
-        if self.reaches() && !self.spec.flags.has(Flags::SCRIPT) {
+        if self.reaches() && self.keys().next().is_some() && !self.spec.flags.has(Flags::SCRIPT) {
             needs.extend(self.reached_prefixes().map(|prefix| Need::Read(Keys::Prefix(keyspace, prefix))));
         }
         decide(&needs)

@@ -191,7 +191,8 @@ fn commands_beyond_the_limits_work_or_say_why_not() {
     assert!(client.ask(&format!("MSET a 1 b {largest}x")).starts_with("-ERR"));
     assert_eq!(client.ask("EXISTS a b big"), "0");
 
-    assert_eq!(client.ask(&format!("MSET a {half} b {half}")), "OK");
+    assert!(client.ask(&format!("MSET a {half} b {half}")).starts_with("-ERR the command is over the limit"));
+    assert_eq!(pipeline(&mut client, &[format!("SET a {half}"), format!("SET b {half}")]), ["OK"; 2]);
     assert_eq!(
         client.run("MGET a b").items().iter().map(Value::text).collect::<Vec<_>>(),
         [&half[..], &half[..]]

@@ -123,11 +123,12 @@ impl Call {
         target.into_iter().chain(self.args.get(range).unwrap_or_default().iter().step_by(step))
     }
 
-    /// Whether the command may use keys that it does not name, as a script or a SORT with patterns does.
+    /// Whether the command may use keys that it does not name, as a script, a SORT with patterns or KEYS does.
     #[must_use]
     pub fn reaches(&self) -> bool {
         let flags = self.spec.flags;
-        flags.has(Flags::REACHES) && (flags.has(Flags::SCRIPT) || sort::has_patterns(&self.args))
+        flags.has(Flags::REACHES)
+            && (flags.has(Flags::SCRIPT) || self.spec.keys == Keys::None || sort::has_patterns(&self.args))
     }
 
     /// What the command does with its keys.
@@ -162,11 +163,15 @@ impl Call {
         commands::timeout_ms(seconds?).ok()
     }
 
-    /// Runs a command of [`Class::Keys`]. Its [`Call::keys`] must have been loaded into `view`. After an error the keys
-    /// are unchanged, unless the command is a script.
+    /// Runs a command on keys, or one on a whole database. Its [`Call::keys`] must have been loaded into `view`. After
+    /// an error the keys are unchanged, unless the command [reaches](Self::reaches) other keys.
     pub fn run(&self, view: &mut View<'_>) -> Reply {
-        let Class::Keys(handler) = self.spec.class else {
-            return Reply::error(format!("ERR '{}' is not a command on keys", self.spec.name));
+        let handler = match self.spec.class {
+            Class::Keys(handler) => handler,
+            Class::Database(_) if self.reaches() => commands::database::run,
+            Class::Database(_) | Class::Session(_) => {
+                return Reply::error(format!("ERR '{}' is not a command on keys", self.spec.name));
+            }
         };
         if self.spec.flags.has(Flags::SCRIPT) {
             // Each command that the script calls passes through this function itself, and is checked then.

@@ -42,6 +42,13 @@ impl Call {
         self.as_xread(&request, [PROBE.into(), group.clone(), consumer.clone()])
     }
 
+    /// Whether the command changes only the consumer groups of a stream. In Redis that fails no WATCH.
+    #[inline]
+    pub(crate) fn is_quiet(&self) -> bool {
+        matches!(self.spec.name, "xreadgroup" | "xack" | "xclaim" | "xautoclaim")
+            || self.spec.name.starts_with("xgroup|")
+    }
+
     /// For an XREADGROUP: what it waits for, more precisely than [`Call::awaited`] says.
     #[must_use]
     pub fn awaited_entries(&self) -> Option<Awaited> {

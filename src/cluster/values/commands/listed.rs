@@ -1,5 +1,6 @@
-//! KEYS, SCAN, DBSIZE and RANDOMKEY in a script (`docs/design/scripts.md`). They are answered from listings that were
-//! made while the script waited, together with what the script has changed.
+//! KEYS, SCAN, DBSIZE and RANDOMKEY in a step (`docs/design/scripts.md`). They are answered from the
+//! [leader's index](super::database), or else from listings that were made while a script waited, together with what
+//! the script has changed.
 //!
 //! A script that lacks a listing runs again from its start once that is there. So each further listing of a scan is
 //! several times as long as the last, and a whole database takes only a few runs.
@@ -7,6 +8,7 @@
 //! A script that uses many of the listed keys runs at their leader. Its listings then travel with it, and the leader
 //! answers with the one that it lacks. Both are encoded as replies.
 
+use super::database::Stretch;
 use super::glob;
 use super::scan::Scan;
 use super::view::View;
@@ -236,7 +238,7 @@ impl View<'_> {
         Ok(reply)
     }
 
-    fn listed_keys(&self, mut scan: Scan) -> Result<Reply, Reply> {
+    fn listed_keys(&mut self, mut scan: Scan) -> Result<Reply, Reply> {
         let mut all = Vec::new();
         loop {
             let Page { keys, next } = self.listed_page(&scan)?;
@@ -246,13 +248,14 @@ impl View<'_> {
         }
     }
 
-    fn listed_size(&self) -> Result<Reply, Reply> {
-        let lister = self.lister()?;
-        let mut size = lister.listings().size.ok_or_else(|| lacking(lister, Lack::Size))?;
+    fn listed_size(&mut self) -> Result<Reply, Reply> {
+        let mut size = match self.indexed_size()? {
+            Some(size) => size,
+            None => self.lister().and_then(|it| it.listings().size.ok_or_else(|| lacking(it, Lack::Size)))?,
+        };
         self.reserve_listing(self.key_count() * MERGED_KEY_STEPS)?;
         for (key, kind) in self.written() {
-            let existed = self.surroundings().and_then(|it| it.fetch(key)).flatten().is_some();
-            size += i64::from(kind.is_some()) - i64::from(existed);
+            size += i64::from(kind.is_some()) - i64::from(self.has_existed(key));
         }
         Ok(Reply::Integer(size.max(0)))
     }
@@ -260,7 +263,7 @@ impl View<'_> {
     /// Picks a key from the first page that has any, beginning at a position that stays the same when the script runs
     /// again.
     fn random_key(&mut self, mut scan: Scan) -> Result<Reply, Reply> {
-        scan.cursor = position_of(self.now_ms().to_string().as_bytes(), self.lister()?.sectors()).cursor();
+        scan.cursor = position_of(self.now_ms().to_string().as_bytes(), self.sectors()?).cursor();
         let mut has_wrapped = false;
         loop {
             let Page { mut keys, next } = self.listed_page(&scan)?;
@@ -277,22 +280,21 @@ impl View<'_> {
 
     /// One page of a SCAN, from its cursor on. The keys come from the listing, corrected by what the running commands
     /// have created or deleted.
-    fn listed_page(&self, scan: &Scan) -> Result<Page, Reply> {
-        let (lister, from) = (self.lister()?, Position::of_cursor(scan.cursor));
-        let part = lister.listings().part(scan).map_err(|lack| lacking(lister, lack))?;
-        let rest = &part.keys[part.keys.partition_point(|it| it.position < from)..];
-        let next = rest.iter().skip(scan.count).map(|it| it.position).find(|&at| from < at).or(part.end);
+    fn listed_page(&mut self, scan: &Scan) -> Result<Page, Reply> {
+        let Stretch { keys: listed, next } = match self.indexed_keys(scan)? {
+            Some(stretch) => stretch,
+            None => self.listed_stretch(scan)?,
+        };
+        let (from, sectors) = (Position::of_cursor(scan.cursor), self.sectors()?);
         let is_within = |position: Position| from <= position && next.is_none_or(|next| position < next);
-        let listed = &rest[..rest.partition_point(|it| is_within(it.position))];
         self.reserve_listing(listed.len() * MERGED_KEY_STEPS + self.key_count())?;
-        let is_as_listed = |key: &[u8]| {
+        let is_as_listed = |key: &Bytes| {
             self.place(key).is_none() || (self.writes_of(key) == 0 && self.kind_of(key).is_some())
         };
-        let listed = listed.iter().filter(|it| is_as_listed(&it.key[..]));
-        let mut keys: Vec<Reply> = listed.map(|it| Reply::Bulk(it.key.clone())).collect();
+        let mut keys: Vec<Reply> = listed.into_iter().filter(is_as_listed).map(Reply::Bulk).collect();
         for (key, _) in self.written().filter(|(_, kind)| kind.is_some_and(|kind| scan.admits(kind))) {
             self.reserve_listing(MERGED_KEY_STEPS + key.len() * scan.pattern.as_ref().map_or(1, Bytes::len))?;
-            if is_within(position_of(key, lister.sectors()))
+            if is_within(position_of(key, sectors))
                 && scan.pattern.as_ref().is_none_or(|it| glob::matches(it, key))
             {
                 keys.push(Reply::Bulk(key.clone()));
@@ -301,7 +303,20 @@ impl View<'_> {
         Ok(Page { keys, next })
     }
 
-    fn reserve_listing(&self, steps: usize) -> Result<(), Reply> {
+    fn listed_stretch(&self, scan: &Scan) -> Result<Stretch, Reply> {
+        let (lister, from) = (self.lister()?, Position::of_cursor(scan.cursor));
+        let part = lister.listings().part(scan).map_err(|lack| lacking(lister, lack))?;
+        let rest = &part.keys[part.keys.partition_point(|it| it.position < from)..];
+        let next = rest.iter().skip(scan.count).map(|it| it.position).find(|&at| from < at).or(part.end);
+        let listed = rest.iter().take_while(|it| next.is_none_or(|next| it.position < next));
+        Ok(Stretch { keys: listed.map(|it| it.key.clone()).collect(), next })
+    }
+
+    fn sectors(&self) -> Result<usize, Reply> {
+        self.index().map_or_else(|| self.lister().map(Lister::sectors), |index| Ok(index.sectors()))
+    }
+
+    pub(super) fn reserve_listing(&self, steps: usize) -> Result<(), Reply> {
         self.work().reserve(steps).map_err(|error| self.note_over_limit(error))
     }
 }

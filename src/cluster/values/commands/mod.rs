@@ -8,6 +8,7 @@ mod awaited;
 pub(super) mod bitfield;
 pub(super) mod bits;
 mod collection;
+pub(super) mod database;
 pub(super) mod dump;
 pub(super) mod entries;
 pub(super) mod expiry;
@@ -37,6 +38,7 @@ mod work;
 
 pub use super::kind::Kind;
 pub use awaited::count_awaited;
+pub use database::{KeyIndex, filter_of};
 pub use keys::wait;
 pub use listed::{Lack, Lister, Listings};
 pub(super) use numbers::add_integers;

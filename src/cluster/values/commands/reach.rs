@@ -1,5 +1,6 @@
 //! Keys that a command uses without naming them, as scripts and SORT do. They are loaded on demand.
 
+use super::database::KeyIndex;
 use super::listed::Lister;
 use super::view::{Stored, View};
 use super::work::TOO_MUCH_WORK;
@@ -23,6 +24,11 @@ pub trait Surroundings: std::fmt::Debug {
 
     /// The source of listings of keys; none if commands that need one cannot run here.
     fn lister(&self) -> Option<&dyn Lister>;
+
+    /// The keys of the whole database at this instant, if the commands run at its only leader.
+    fn index(&self) -> Option<&dyn KeyIndex> {
+        None
+    }
 
     /// The Lua interpreter; `None` if scripts cannot run here.
     fn interpreter(&self) -> Option<&Interpreter>;

@@ -10,7 +10,7 @@ use super::others::{Joined, Lent, Others, Outside};
 use super::pop::{Pop, Served};
 use super::progress::Collector;
 use super::scatter::versions;
-use crate::call::Call;
+use crate::call::{Access, Call};
 use crate::commands::{
     KEYSPACE_FULL, Kind, Lack, Listings, Stored, TOO_MANY_PAGES, TOO_MUCH_WRITTEN, View, add_integers,
     integer, is_over_budget, reply_too_large,
@@ -26,7 +26,7 @@ use crate::pages::{PageCache, whole_string};
 use crate::reply::Reply;
 use crate::scripts::{Digest, NO_SCRIPT};
 use crate::single_key::replies::{LOST, TOO_LARGE, encode, encode_array, encode_bulk, has_elements};
-use crate::single_key::{Held, Replies, Reprieve, Setting};
+use crate::single_key::{Held, Mark, Replies, Reprieve, Setting};
 use crate::step::StepLimits;
 use crate::table::Flags;
 use crate::timing::Stopwatch;
@@ -52,6 +52,8 @@ pub struct Ran {
     /// Each changed key once: its position in [`Batch::keys`] or among the fetched keys behind those, and its
     /// value or none if it is deleted.
     pub changes: Vec<(usize, Option<Stored>)>,
+    /// The positions of the keys whose changes fail no WATCH, in order.
+    pub quiet: Vec<usize>,
     /// Whether a command was refused for exceeding a limit, but may succeed if it is run again with the higher limits
     /// of a [long step](crate::step).
     pub needs_long_step: bool,
@@ -103,6 +105,8 @@ struct State<'a> {
 #[derive(Clone, Copy, Debug, Default)]
 struct Note {
     is_changed: bool,
+    /// Whether a command that is not [quiet](Call::is_quiet) may have changed the key.
+    is_loud: bool,
     /// The key's open working copy, as an index into [`State::views`].
     view: Option<u32>,
 }
@@ -277,7 +281,7 @@ impl<'a> State<'a> {
 
     #[inline]
     fn get(&mut self, mentions: &[Mention], is_array: bool) -> Result<(), Stop> {
-        let out = self.replies.out();
+        let (out, bytes_max) = (self.replies.out(), self.limits.bytes(REPLY_BYTES_MAX));
         if is_array {
             encode_array(mentions.len(), out);
         }
@@ -286,23 +290,24 @@ impl<'a> State<'a> {
             Some(Stored { kind: Kind::PagedString, bytes, .. })
                 if self.setting.planted.is(Mutant::GetStringHead) =>
             {
-                encode_bulk(bytes, out, REPLY_BYTES_MAX)
+                encode_bulk(bytes, out, bytes_max)
             }
             Some(Stored { kind: Kind::PagedString, bytes, .. }) => {
                 let length = Kind::PagedString.length_of(bytes);
-                let has_room = out.len() + late_bytes + length <= REPLY_BYTES_MAX;
+                let has_room = out.len() + late_bytes + length <= bytes_max;
                 let Some(page_cache) = self.page_cache.filter(|_| has_room) else { return false };
                 self.steps += length;
                 let string = whole_string(self.joined.key(self.batch, mention.place), bytes, page_cache);
                 // A late page voids the replies. The next keys are still read, to ask for their pages.
                 late_bytes += if string.is_some() { 0 } else { length };
-                string.map_or(page_cache.is_late(), |string| encode_bulk(&string, out, REPLY_BYTES_MAX))
+                string.map_or(page_cache.is_late(), |string| encode_bulk(&string, out, bytes_max))
             }
-            Some(Stored { kind: Kind::String, bytes, .. }) => encode_bulk(bytes, out, REPLY_BYTES_MAX),
-            Some(_) if !is_array => encode(&Reply::WRONG_TYPE, out, REPLY_BYTES_MAX),
-            Some(_) | None => encode(&Reply::Nil, out, REPLY_BYTES_MAX),
+            Some(Stored { kind: Kind::String, bytes, .. }) => encode_bulk(bytes, out, bytes_max),
+            Some(_) if !is_array => encode(&Reply::WRONG_TYPE, out, bytes_max),
+            Some(_) | None => encode(&Reply::Nil, out, bytes_max),
         });
-        if !fits || out.len() > REPLY_BYTES_MAX {
+        if !fits || out.len() > bytes_max {
+            self.refusal = self.batch.is_long.then(reply_too_large);
             return Err(Stop::Barred);
         }
         let hits = mentions.iter().filter(|mention| stored(&self.held[mention.place]).is_some()).count();
@@ -362,6 +367,7 @@ impl<'a> State<'a> {
             self.views.len() as u32 - 1
         });
         self.notes[place].view = Some(at);
+        self.notes[place].is_loud |= writes && !call.is_quiet();
         let (key, view) = (&self.batch.keys[place].key, &mut self.views[at as usize].0);
         let checkpoint =
             (writes && view.may_reply_at_length(key, call.args.len())).then(|| view.checkpoint(key));
@@ -435,10 +441,18 @@ impl<'a> State<'a> {
 
     fn multi(&mut self, multi: &Multi, mentions: &[Mention], writes: bool) -> Result<(), Stop> {
         let planted = self.setting.planted;
-        for &(place, mark) in &multi.guards {
+        for (at, &(place, mark)) in multi.guards.iter().enumerate() {
             self.close(place);
-            let holds = !self.notes[place].is_changed
-                && self.held[place].as_ref().is_some_and(|held| held.is_unchanged_since(mark, planted));
+            let later = match (mark, multi.quiet.get(at)) {
+                (Mark::Value { version, expiry_ms }, Some(Some(quiet))) if quiet.contains(&version) => {
+                    Mark::Value { version: *quiet.end(), expiry_ms }
+                }
+                _ => mark,
+            };
+            let is_same =
+                |held: &Held| [mark, later].into_iter().any(|it| held.is_unchanged_since(it, planted));
+            let Note { is_changed, is_loud, .. } = self.notes[place];
+            let holds = !(is_changed && is_loud) && self.held[place].as_ref().is_some_and(is_same);
             if !holds && !planted.is(Mutant::IgnoreGuard) {
                 return self.answer(&Reply::NilArray);
             }
@@ -455,8 +469,11 @@ impl<'a> State<'a> {
         mentions: &[Mention],
         (is_multi, is_whole): (bool, bool),
     ) -> Result<(), Stop> {
-        let outside =
+        let mut outside =
             if calls.iter().any(Call::reaches) { Some(self.prepare_to_reach(calls)?) } else { None };
+        // The index lacks the changes of this batch. A command that needs it is sent again, as the first of its batch.
+        let has_changes = self.changed_bytes > 0 && !self.setting.planted.is(Mutant::ListBehindChanges);
+        let is_behind = outside.as_mut().and_then(|it| it.index.take_if(|_| has_changes)).is_some();
         let mut view = self.view();
         let mut places: Vec<_> = mentions.iter().map(|it| (it.place, Reprieve::default())).collect();
         // A view loads keys fastest in sorted order.
@@ -512,7 +529,7 @@ impl<'a> State<'a> {
         if refusal.is_some() || is_full {
             before.into_iter().for_each(|(page_cache, mark, _)| page_cache.undo(mark));
             return match refusal {
-                _ if is_barred => Err(Stop::Barred),
+                _ if is_barred => Err(if is_behind { Stop::Full } else { Stop::Barred }),
                 // The limit's error is final, since running the commands at another node would only cost as much again.
                 Some(error) if (others.is_some() || error == TOO_MUCH_MEMORY) && !is_full => {
                     self.replies.discard();
@@ -524,9 +541,10 @@ impl<'a> State<'a> {
                 }
             };
         }
+        let is_loud = calls.iter().any(|call| call.access() != Access::Read && !call.is_quiet());
         for (key, stored) in view.take_changes() {
             if let Ok(at) = places.binary_search_by_key(&&key, |&(place, _)| self.key(place)) {
-                self.store(places[at].0, places[at].1.revoke(stored));
+                self.store_as(is_loud, places[at].0, places[at].1.revoke(stored));
             }
         }
         Ok(())
@@ -604,12 +622,19 @@ impl<'a> State<'a> {
         let (view, reprieve) = &mut self.views[at as usize];
         let change = view.take_changes().next().map(|(_, stored)| reprieve.revoke(stored));
         if let Some(stored) = change {
-            self.store(place, stored);
+            // `call` has noted whether its commands are quiet.
+            self.store_as(false, place, stored);
         }
     }
 
     #[inline]
     fn store(&mut self, place: usize, stored: Option<Stored>) {
+        self.store_as(true, place, stored);
+    }
+
+    #[inline]
+    fn store_as(&mut self, is_loud: bool, place: usize, stored: Option<Stored>) {
+        self.notes[place].is_loud |= is_loud;
         self.changed_bytes +=
             self.entry_bytes(place) + stored.as_ref().map_or(0, |stored| stored.bytes.len());
         self.notes[place].is_changed = true;
@@ -638,6 +663,9 @@ impl<'a> State<'a> {
     fn finish(mut self) -> Ran {
         self.close_all();
         let mut changes = Vec::with_capacity(if self.setting.writes { self.held.len() } else { 0 });
+        let quiet = (0..self.notes.len())
+            .filter(|&at| self.notes[at].is_changed && !self.notes[at].is_loud)
+            .collect();
         let keys = self.held.into_iter().zip(self.notes).enumerate();
         changes.extend(
             keys.filter(|(_, (_, note))| note.is_changed)
@@ -646,6 +674,7 @@ impl<'a> State<'a> {
         Ran {
             replies: self.replies.finish(),
             changes,
+            quiet,
             needs_long_step: self.needs_long_step,
             served: self.served,
         }

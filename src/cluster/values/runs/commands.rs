@@ -1,11 +1,12 @@
 //! Buffers a connection's pipelined commands at the node that received them. They are encoded once, cut into *runs* of
 //! consecutive commands whose keys have one leader, and copied into batches for that leader.
 
-use super::{HAS_MESSAGES, KeyAccess, SHOWS_SCRIPTS, Verb, is_plain_key};
+use super::{HAS_MESSAGES, IS_LONG, KeyAccess, SHOWS_SCRIPTS, Verb, is_plain_key};
 use crate::call::{Access, Call};
 use crate::commands::Listings;
 use crate::limits::{
-    REDIS_BATCH_KEYS, REDIS_BATCH_RUNS_MAX, REDIS_LARGE_SET_BYTES, REDIS_SHORT_RUN_COMMANDS,
+    LONG_BATCH_KEYS_MAX, REDIS_BATCH_KEYS, REDIS_BATCH_RUNS_MAX, REDIS_LARGE_SET_BYTES,
+    REDIS_SHORT_RUN_COMMANDS,
 };
 use crate::single_key::{Mark, needs_room};
 use crate::table::Flags;
@@ -35,6 +36,8 @@ pub struct Commands {
     in_order_until: usize,
     /// The most commands of the next run, once a leader has ended one early.
     run_max: Option<usize>,
+    /// Whether the only command gets a batch of its own, and a [long step](crate::step). It needs level 13.
+    pub is_long: bool,
     /// Whether the client has sent a PUBLISH among the commands, which its node sends once they have run.
     pub has_messages: bool,
 }
@@ -74,6 +77,7 @@ pub struct Run {
     /// Some command of the run may change a key.
     pub writes: bool,
     grows: bool,
+    is_long: bool,
     bytes: usize,
     keys: usize,
 }
@@ -86,6 +90,7 @@ pub struct Draft {
     keys: usize,
     writes: bool,
     grows: bool,
+    is_long: bool,
     /// Whether the leader is to report the commands that the batch's scripts call. It needs level 12.
     pub shows_scripts: bool,
     /// Whether the leader is to announce the batch. It needs level 13.
@@ -249,7 +254,8 @@ impl Commands {
         self.slots.clear();
         self.entries.clear();
         self.texts.clear();
-        (self.first, self.in_order_until, self.run_max, self.has_messages) = (0, 0, None, false);
+        (self.first, self.in_order_until, self.run_max) = (0, 0, None);
+        (self.has_messages, self.is_long) = (false, false);
     }
 
     /// The number of commands that are not done.
@@ -346,12 +352,14 @@ impl Commands {
     pub fn run(&self, terms: Terms, group_of: impl Fn(u16) -> SectorId) -> Option<Run> {
         let mut start = self.start();
         let group = group_of(*self.slots.get(start.1)?);
-        let mut run = Run { group, count: 0, writes: false, grows: false, bytes: 0, keys: 0 };
+        let mut run =
+            Run { group, count: 0, writes: false, grows: false, is_long: self.is_long, bytes: 0, keys: 0 };
+        let keys_max = if self.is_long { LONG_BATCH_KEYS_MAX } else { REDIS_TRANSACTION_KEYS_MAX };
         for entry in self.entries[self.first..].iter().take(self.run_max.unwrap_or(usize::MAX)) {
             let slots = &self.slots[start.1..entry.end.1];
             let (bytes, keys) = (run.bytes + entry.end.0 - start.0, run.keys + slots.len());
             let fits = match run.count {
-                0 => bytes <= LARGE_VALUE_BYTES_MAX && keys <= REDIS_TRANSACTION_KEYS_MAX,
+                0 => bytes <= LARGE_VALUE_BYTES_MAX && keys <= keys_max,
                 _ => bytes <= REDIS_BATCH_BYTES && keys <= REDIS_BATCH_KEYS,
             };
             let is_plain = entry.key_bytes <= terms.key_bytes_max && (terms.knows_time || !entry.needs_time);
@@ -359,7 +367,7 @@ impl Commands {
                 break;
             }
             let (writes, grows) = (run.writes || entry.writes, run.grows || entry.grows);
-            (run, start) = (Run { group, count: run.count + 1, writes, grows, bytes, keys }, entry.end);
+            (run, start) = (Run { count: run.count + 1, writes, grows, bytes, keys, ..run }, entry.end);
         }
         (run.count > 0).then_some(run)
     }
@@ -450,13 +458,13 @@ impl Commands {
             Some((text, words)) => {
                 words.iter().map(|word| &word[..]).chain([listings]).for_each(|word| self.put_word(word));
                 self.texts.push((self.entries.len(), text.clone()));
-                // A script that names no key is sent to the leader of hash slot 0. That is the right one if all shards
-                // have the same owners.
-                if call.keys().next().is_none() {
-                    self.slots.push(0);
-                }
             }
             None => call.args.iter().for_each(|word| self.put_word(word)),
+        }
+        // A script that names no key is sent to the leader of hash slot 0, and so are KEYS and the like. That is the
+        // right one if all shards have the same owners.
+        if call.reaches() && call.keys().next().is_none() {
+            self.slots.push(0);
         }
         call.keys().for_each(|key| entry.key_bytes = entry.key_bytes.max(self.note_key(key)));
         entry.writes |= call.access() != Access::Read;
@@ -491,6 +499,7 @@ impl Draft {
     pub fn has_room(&self, run: &Run) -> bool {
         self.runs == 0
             || (self.runs < REDIS_BATCH_RUNS_MAX
+                && !(self.is_long || run.is_long)
                 && self.bytes.len() + run.bytes <= REDIS_BATCH_BYTES
                 && self.keys + run.keys <= REDIS_BATCH_KEYS)
     }
@@ -503,7 +512,7 @@ impl Draft {
         }
         self.bytes.extend_from_slice(&length(run.bytes));
         self.bytes.extend_from_slice(&commands.bytes[commands.start().0..][..run.bytes]);
-        (self.runs, self.keys) = (self.runs + 1, self.keys + run.keys);
+        (self.runs, self.keys, self.is_long) = (self.runs + 1, self.keys + run.keys, run.is_long);
         (self.writes, self.grows) = (self.writes || run.writes, self.grows || run.grows);
         self.has_messages |= commands.has_messages;
     }
@@ -514,7 +523,8 @@ impl Draft {
         if let Some(head) = self.bytes.first_chunk_mut::<HEAD_BYTES>() {
             head[..8].copy_from_slice(&seed.to_le_bytes());
             let flags = (u32::from(self.shows_scripts) * SHOWS_SCRIPTS)
-                | (u32::from(self.has_messages) * HAS_MESSAGES);
+                | (u32::from(self.has_messages) * HAS_MESSAGES)
+                | (u32::from(self.is_long) * IS_LONG);
             head[8..].copy_from_slice(&(u32::from_le_bytes(length(self.keys)) | flags).to_le_bytes());
         }
         Action::Redis { batch: self.bytes.into(), writes: self.writes, grows: self.grows }

@@ -2,18 +2,25 @@
 
 use super::list::PageWanted;
 use super::pop::Pop;
-use super::{HAS_MESSAGES, SHOWS_SCRIPTS, Verb, is_plain_key};
+use super::progress::Collector;
+use super::{HAS_MESSAGES, IS_LONG, SHOWS_SCRIPTS, Verb, is_plain_key};
 use crate::call::{Access, Call};
-use crate::limits::REDIS_BATCH_RUNS_MAX;
-use crate::single_key::Mark;
+use crate::limits::{LONG_BATCH_KEYS_MAX, REDIS_BATCH_RUNS_MAX};
+use crate::reply::Reply;
+use crate::single_key::{Mark, Replies, Setting};
+use crate::step::StepLimits;
 use crate::table::{Class, Flags};
 use crate::timing::{Clock, Longest, Stopwatch, Timings};
 use bytes::Bytes;
 use gtstore_protocol::limits::{LARGE_COMMAND_BYTES_MAX, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::wire::codec::{Cursor, Reader};
 use gtstore_protocol::wire::field::Field;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use twox_hash::XxHash3_64;
+
+const TOO_LARGE_A_STEP: Reply = Reply::fixed_error(
+    "ERR too large for one atomic step; nothing was changed; name fewer keys at a time, or see --redis-step-bytes",
+);
 
 /// A decoded batch. It shares the bytes that it was read from.
 #[derive(Debug)]
@@ -37,6 +44,8 @@ pub struct Batch {
     pub may_outgrow_receipt: bool,
     /// Times the present attempt at the batch.
     pub(super) stopwatch: Option<Stopwatch>,
+    /// Whether the batch runs as a long step from the start.
+    pub is_long: bool,
     shows_scripts: bool,
     has_messages: bool,
     needs_time: bool,
@@ -114,6 +123,8 @@ pub(super) enum What {
 pub(super) struct Multi {
     /// The index of each watched key in the batch, and the version that the key had when it was watched.
     pub(super) guards: Vec<(usize, Mark)>,
+    /// For each guard: the latest versions of its key between which it has had only quiet changes.
+    pub(super) quiet: Vec<Option<RangeInclusive<u64>>>,
     pub(super) calls: Vec<Call>,
 }
 
@@ -124,10 +135,8 @@ struct Decoder<'a> {
     mentions_max: usize,
     /// A hash table that finds repeated keys, and is at most half full. An entry is a key's index plus one, or 0 if
     /// empty.
-    table: Vec<u16>,
+    table: Vec<u32>,
 }
-
-const _: () = assert!(REDIS_TRANSACTION_KEYS_MAX < u16::MAX as usize);
 
 impl Batch {
     /// Whether the sender will publish messages that were among the batch's commands.
@@ -148,8 +157,10 @@ impl Batch {
         let mut cursor =
             Cursor::over(Some(&bytes[..]).filter(|bytes| bytes.len() <= LARGE_COMMAND_BYTES_MAX)?);
         let (seed, head) = (cursor.u64().ok()?, cursor.u32().ok()?);
-        let named = Some((head & !(SHOWS_SCRIPTS | HAS_MESSAGES)) as usize)
-            .filter(|&named| named <= REDIS_TRANSACTION_KEYS_MAX && 5 * named <= cursor.left())?;
+        let is_long = head & IS_LONG != 0;
+        let keys_max = if is_long { LONG_BATCH_KEYS_MAX } else { REDIS_TRANSACTION_KEYS_MAX };
+        let named = Some((head & !(SHOWS_SCRIPTS | HAS_MESSAGES | IS_LONG)) as usize)
+            .filter(|&named| named <= keys_max && 5 * named <= cursor.left())?;
         let batch = Self {
             bytes: bytes.clone(),
             seed,
@@ -163,6 +174,7 @@ impl Batch {
             has_reply_register: false,
             may_outgrow_receipt: false,
             stopwatch: None,
+            is_long,
             shows_scripts: head & SHOWS_SCRIPTS != 0,
             has_messages: head & HAS_MESSAGES != 0,
             needs_time: false,
@@ -180,6 +192,16 @@ impl Batch {
             batch.keys.iter_mut().for_each(|key| key.access = KeyAccess::Write);
         }
         Some(batch)
+    }
+
+    /// Tells the guards which changes do not count. `quiet` gives versions of a key that are the same to WATCH.
+    #[inline]
+    pub fn excuse_guards(&mut self, quiet: impl Fn(&[u8]) -> Option<RangeInclusive<u64>>) {
+        for step in &mut self.steps {
+            if let What::Multi(multi) = &mut step.what {
+                multi.quiet = multi.guards.iter().map(|&(place, _)| quiet(&self.keys[place].key)).collect();
+            }
+        }
     }
 
     /// Begins to time an attempt at the batch, if there is a clock.
@@ -217,6 +239,24 @@ impl Batch {
         let end_of = |step: &Step| self.mentions[step.mentions.clone()].iter().map(|it| it.place + 1).max();
         let end = self.steps.iter().filter_map(end_of).find(|&end| end >= count);
         end.and_then(|end| self.keys.get(count..end)).unwrap_or_default()
+    }
+
+    /// Whether the batch names more keys than a step with these limits may use.
+    #[inline]
+    #[must_use]
+    pub fn has_too_many_keys(&self, limits: StepLimits) -> bool {
+        self.keys.len() > limits.keys()
+    }
+
+    /// The replies to a batch that is too large for its step, and so does not run.
+    #[must_use]
+    pub fn refuse(&self, setting: Setting) -> Replies {
+        let mut replies = Collector::new(self, setting);
+        for _ in &self.run_ends {
+            replies.explain(&TOO_LARGE_A_STEP);
+            replies.end_run(true);
+        }
+        replies.finish()
     }
 
     /// Whether the batch may use keys that it does not name.
@@ -295,7 +335,8 @@ impl<'a> Decoder<'a> {
         for _ in 0..count {
             args.push(self.bytes.slice_ref(self.word()?));
         }
-        let call = Call::decode(args).filter(|call| matches!(call.spec.class, Class::Keys(_)))?;
+        let call =
+            Call::decode(args).filter(|call| matches!(call.spec.class, Class::Keys(_)) || call.reaches())?;
         let access = match call.access() {
             Access::Read if !call.spec.flags.has(Flags::OUTLINES) => KeyAccess::Read,
             Access::Read if call.spec.flags.has(Flags::UNVERSIONED) => KeyAccess::Expiry,
@@ -353,11 +394,11 @@ impl<'a> Decoder<'a> {
         }
         let (hash, keys, mask) = (XxHash3_64::oneshot(key), &mut self.batch.keys, self.table.len() - 1);
         // Clients do not know the seed, so they cannot choose keys that crowd one part of the table.
-        let mut at = ((hash ^ self.batch.seed).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48) as usize & mask;
+        let mut at = ((hash ^ self.batch.seed).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as usize & mask;
         let place = loop {
-            let Some(place) = usize::from(self.table[at]).checked_sub(1) else {
+            let Some(place) = (self.table[at] as usize).checked_sub(1) else {
                 keys.push(BatchKey { key: self.bytes.slice_ref(key), hash, access });
-                self.table[at] = keys.len() as u16;
+                self.table[at] = keys.len() as u32;
                 break keys.len() - 1;
             };
             let known = &mut keys[place];

@@ -9,6 +9,7 @@
 //! ```
 //! The highest bit of `keys named` asks for the commands that the batch's scripts call, for MONITOR. It needs level 12.
 //! The next bit says that the sender will publish messages between the batch's commands. It needs level 13.
+//! So does the third, which asks for a long step from the start.
 //!
 //! | file | owns |
 //! |---|---|
@@ -63,6 +64,8 @@ const ADDRESS_MARK: &[u8] = b"-r{";
 const SHOWS_SCRIPTS: u32 = 1 << 31;
 /// The bit in a batch's count of keys that asks the leader to announce the batch.
 const HAS_MESSAGES: u32 = 1 << 30;
+/// The bit in a batch's count of keys that asks for a long step.
+const IS_LONG: u32 = 1 << 29;
 
 /// How a command is encoded. The *quick* commands, such as GET and SET, come first: they leave out their name, and run
 /// directly on the stored values.

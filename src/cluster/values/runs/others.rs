@@ -1,7 +1,7 @@
 //! The keys that a batch's commands use without naming them. They are appended to the batch's own keys.
 
 use super::decode::Batch;
-use crate::commands::{Lack, Lister, Listings, Stored, Surroundings};
+use crate::commands::{KeyIndex, Lack, Lister, Listings, Stored, Surroundings};
 use crate::scripts::Interpreter;
 use crate::single_key::{Held, Reprieve};
 use bytes::Bytes;
@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 pub struct Outside<'a> {
     /// Gets a key that the batch does not have; none if it cannot be used now.
     pub fetch: &'a dyn Fn(&Bytes) -> Option<Held>,
+    /// See [`Surroundings::index`].
+    pub index: Option<&'a dyn KeyIndex>,
     /// The Lua interpreter; `None` if this node runs no scripts.
     pub scripts: Option<&'a Interpreter>,
     /// See [`Surroundings::receivers`].
@@ -94,6 +96,10 @@ impl Surroundings for Others<'_> {
     fn lister(&self) -> Option<&dyn Lister> {
         self.keys.borrow_mut().is_barred |= self.listings.is_empty();
         (!self.listings.is_empty()).then_some(self)
+    }
+
+    fn index(&self) -> Option<&dyn KeyIndex> {
+        self.outside.index
     }
 
     fn interpreter(&self) -> Option<&Interpreter> {

@@ -73,6 +73,7 @@ impl Leader {
             None,
             Some(Outside {
                 fetch: &fetch,
+                index: None,
                 scripts: Some(&self.scripts),
                 receivers: &|_| 1,
                 write_quorum: 2,

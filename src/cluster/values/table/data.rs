@@ -87,8 +87,8 @@ pub(super) const GENERIC: &[Spec] = &[
     read("pttl", 2, ONE, expiry::pttl).with(Flags::UNVERSIONED).with(Flags::OUTLINES),
     read("ttl", 2, ONE, expiry::ttl).with(Flags::UNVERSIONED).with(Flags::OUTLINES),
     container("object", OBJECT),
-    database("keys", 2, Flags::READONLY, Database::Keys),
-    database("randomkey", 1, Flags::READONLY, Database::RandomKey),
+    database("keys", 2, Flags::READONLY, Database::Keys).with(Flags::REACHES),
+    database("randomkey", 1, Flags::READONLY, Database::RandomKey).with(Flags::REACHES),
     database("scan", -2, Flags::READONLY, Database::Scan),
     database("wait", 3, Flags::NONE, Database::Wait),
 ];

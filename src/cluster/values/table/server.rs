@@ -106,9 +106,9 @@ pub(super) const SERVER: &[Spec] = &[
             operator("slowlog|reset", 2, Own::SlowLog),
         ],
     ),
-    database("dbsize", 1, Flags::READONLY, Database::Size),
+    database("dbsize", 1, Flags::READONLY, Database::Size).with(Flags::REACHES),
     database("flushall", -1, Flags::WRITE, Database::FlushAll),
-    database("flushdb", -1, Flags::WRITE, Database::Flush),
+    database("flushdb", -1, Flags::WRITE, Database::Flush).with(Flags::REACHES).with(Flags::SHRINKS),
 ];
 
 const COMMAND: &[Spec] = &[

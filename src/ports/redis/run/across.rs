@@ -18,7 +18,7 @@ use super::errors::{CONTENDED, TOO_MANY_ROUNDS, UNEXPECTED, needs_strong, refusa
 use super::io::{Database, DatabaseCall};
 use super::listed::Listed;
 use super::listing::Listing;
-use super::rerun::Rerun;
+use super::rerun::{Rerun, lists_in_steps};
 use super::snapshot::{Snapshot, TrialOptions};
 use super::task::{Answers, Next, Task, TaskContext};
 use super::trial::{Tried, try_all};
@@ -307,6 +307,16 @@ impl Across {
                     .map(|(key, pages)| Wanted { name: Name { database: database.clone(), key }, pages }),
             );
             listing = listing.or(notes.wanted_listing.take().map(|lack| (database.clone(), lack)));
+        }
+        // A listing from here would not be of one instant. The commands that share this commit stay in the queue.
+        if let Some((database, _)) = listing.as_ref().filter(|(database, _)| lists_in_steps(database, cx))
+            && self.works[0].only_database().is_some()
+        {
+            if self.works.len() > 1 {
+                self.works.truncate(1);
+                return Ok(self.begin(cx));
+            }
+            return Ok(Next::Become(Box::new(Rerun::new(database.clone(), self.works.swap_remove(0)))));
         }
         if (keys + wanted.len() > REDIS_LISTED_KEYS_AT_PORT || tried.needs_long_step)
             && let Some(task) = self.hand_to_leader(cx)

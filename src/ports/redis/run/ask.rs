@@ -103,6 +103,11 @@ impl Ask {
         Self { database: database.clone(), key: stored_name(key), what }
     }
 
+    /// A cheap read, which creates a numbered database if that does not exist.
+    pub(super) fn first_use(database: &Database) -> Self {
+        Self::new(database, &Key::new(), What::Get { is_of_one_copy: true })
+    }
+
     /// An unconditional put or delete.
     pub(super) fn overwrite(database: &Database, key: &Key, content: Content) -> Self {
         Self::new(database, key, What::Put { content, context: None, ttl_ms: None })

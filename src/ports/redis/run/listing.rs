@@ -1,4 +1,5 @@
-//! The task for commands on all keys of a database. It takes them page by page.
+//! The task for commands on all keys of a database. It takes them page by page. In a database that is kept together
+//! only SCAN does so: the others are one step at the leader, as a [`Rerun`] or a [`Flush`].
 //!
 //! ```text
 //! a page --> read the keys that it is not sure of, or delete all --> the next page, or the reply
@@ -19,9 +20,12 @@
 use super::ask::{Answer, Ask, What, client_name};
 use super::counting::Counting;
 use super::errors::{FLUSH_UNKNOWN, UNEXPECTED, partly_done, refusal};
+use super::flush::Flush;
 use super::io::{Database, id_of};
+use super::rerun::{Rerun, lists_in_steps};
 use super::scripts::need_to_flush;
 use super::task::{Answers, Next, Task, TaskContext};
+use super::work::Work;
 use crate::limits::{REDIS_LATE_DELETE_MS, SCAN_PAGES_MAX};
 use bytes::Bytes;
 use gtstore_access::Caller;
@@ -35,10 +39,11 @@ use gtstore_protocol::version::Content;
 use gtstore_protocol::wire::client::{DataResult, Rejection};
 use gtstore_protocol::wire::local::{Flushed, KeyPage, ListedKey};
 use gtstore_protocol::wire::peer::{Address, KeyFilter, Position};
+use gtstore_values::call::Call;
 use gtstore_values::commands::scan::Scan;
-use gtstore_values::commands::{Kind, Lack, glob, reply_too_large};
+use gtstore_values::commands::{Kind, Lack, filter_of, glob, reply_too_large};
 use gtstore_values::loans::{Verdict, parse_key};
-use gtstore_values::reply::Reply;
+use gtstore_values::reply::{Fate, Reply};
 use gtstore_values::runs::{LeaderPage, PageWanted, address};
 use gtstore_values::single_key::Head;
 use gtstore_values::table::Database as Whole;
@@ -62,7 +67,7 @@ pub(super) struct Listing {
     next: Option<Position>,
     /// How many more pages a SCAN may take.
     pages_left: usize,
-    /// How many keys the pages have had so far.
+    /// How many keys the pages have had so far. A database that is flushed at once counts as one.
     listed: usize,
     /// How many keys have been found to exist and match.
     found: usize,
@@ -102,6 +107,16 @@ enum Goal {
 }
 
 impl Goal {
+    /// The words of a read that can be one step.
+    fn words(&self) -> Option<Vec<Bytes>> {
+        match self {
+            Self::Keys(pattern) => Some(vec!["keys".into(), pattern.clone()]),
+            Self::Size => Some(vec!["dbsize".into()]),
+            Self::Random { .. } => Some(vec!["randomkey".into()]),
+            Self::Scan(_) | Self::Flush { .. } => None,
+        }
+    }
+
     fn pattern(&self) -> Option<&Bytes> {
         match self {
             Self::Scan(scan) => scan.pattern.as_ref(),
@@ -128,6 +143,8 @@ enum Stage {
     /// A delete has failed for this reason. The error reply waits until no delayed delete can be applied any more.
     Failing(Rejection),
     Replacing,
+    /// The database is kept together, and this task flushes it.
+    Flushing(Box<Flush>),
 }
 
 impl Task for Listing {
@@ -168,6 +185,7 @@ impl Task for Listing {
                 }
             }
             Stage::Deleting => {}
+            Stage::Flushing(task) => return Ok(self.flush(task, answers, cx)),
             Stage::Failing(reason) => return Err(partly_done(reason)),
             Stage::Replacing => match answers.pop() {
                 Some(Answer::Flushed(Flushed::Replaced)) => (self.next, self.pass) = (None, Pass::LaterLoans),
@@ -244,6 +262,15 @@ impl Listing {
     }
 
     fn begin(&mut self, cx: &TaskContext<'_>) -> Result<Next, Reply> {
+        if let Some(words) = self.goal.words().filter(|_| !self.is_for_script) {
+            if cx.settings(&self.database).is_none() {
+                return Ok(Next::Ask(vec![Ask::first_use(&self.database)]));
+            }
+            if lists_in_steps(&self.database, cx) {
+                let work = Work::of(self.database.clone(), Call::parse(words)?);
+                return Ok(Next::Become(Box::new(Rerun::new(self.database.clone(), work))));
+            }
+        }
         let sectors = cx.local.table.map_or(1, |table| table.sectors.len().max(1) as u64);
         let from = match &self.goal {
             Goal::Size if let Some(counting) = Counting::begin(&self.database, self.is_for_script, cx) => {
@@ -281,7 +308,28 @@ impl Listing {
     /// Begins a pass of a flush. Where there can be no loans, only the keys are listed.
     fn begin_pass(&mut self, pass: Pass, cx: &TaskContext<'_>) -> Next {
         self.pass = if may_have_loans(cx) { pass } else { Pass::Keys };
+        if self.pass == Pass::Keys && lists_in_steps(&self.database, cx) {
+            return self.flush(Box::new(Flush::new(self.database.clone())), Vec::new(), cx);
+        }
         self.ask_page(Position::default(), cx)
+    }
+
+    fn flush(&mut self, mut task: Box<Flush>, answers: Vec<Answer>, cx: &TaskContext<'_>) -> Next {
+        match task.step(Ok(answers), cx) {
+            Ok(Next::Done(_)) => {
+                (self.next, self.listed) = (None, self.listed + 1);
+                self.go_on(cx)
+            }
+            Ok(next) => {
+                self.stage = Stage::Flushing(task);
+                next
+            }
+            Err(_) if self.listed > 0 => Next::Done(Fate::Unknown.error(format!(
+                "ERR outcome unknown: the databases before '{}' are flushed, and that one may not be",
+                self.database.keyspace()
+            ))),
+            Err(error) => Next::Done(error),
+        }
     }
 
     fn ask_page(&mut self, from: Position, cx: &TaskContext<'_>) -> Next {
@@ -478,14 +526,6 @@ impl Listing {
         let check = |database| caller.require("flushall", &[need_to_flush(&database)]);
         self.later_databases(cx).try_for_each(check).map_err(|why| Reply::error(format!("NOPERM {why}")))
     }
-}
-
-/// What the owners are told of a pattern. They need not match one that is only a prefix and stars.
-fn filter_of(pattern: &Bytes) -> KeyFilter {
-    let prefix = pattern.slice_ref(glob::plain_prefix(pattern));
-    let is_prefix =
-        pattern[prefix.len()..].starts_with(b"*") && pattern[prefix.len()..].iter().all(|&it| it == b'*');
-    KeyFilter { prefix, pattern: if is_prefix { Bytes::new() } else { pattern.clone() } }
 }
 
 /// Whether the cluster may have loans. A keyspace that no longer returns its pops may still have some.

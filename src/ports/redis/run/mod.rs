@@ -8,7 +8,7 @@
 //!
 //! The sessions submit *jobs*. Most jobs are commands on keys, and join a batch as a *run*. Any other job becomes a
 //! *task*: a state machine that names its next requests and is given their answers. A task that cannot do its job hands
-//! it to another kind, with `Next::Become`. There are 18 kinds, and these eleven hand jobs over or receive them:
+//! it to another kind, with `Next::Become`. There are 19 kinds, and these twelve hand jobs over or receive them:
 //!
 //! ```text
 //! MULTI; a blocked read of streams ------------------> Direct <--one key, or the first key exists-- Pop
@@ -26,23 +26,24 @@
 //!       3              3 4 5             6               |                7
 //!       v              | | |             v               |                |
 //!    Eventual <--------' | '-----------> Across <--------+----------------'
-//!                        v               | |  ^
-//!                  StreamByStream        8 9  10
-//!                                        | v  |
-//!                               Rerun <--' Listed
+//!                        |               | |  ^
+//!    StreamByStream <----+               8 9  10
+//!                        v               | v  |
+//!     Listing ---11--> Rerun <-----------' Listed
 //! ```
 //! | arrow | when |
 //! |---|---|
 //! | 1 | The native get is refused for the value's kind: a collection, or a long string. |
 //! | 2 | Every stream has the consumer group. |
 //! | 3 | The keyspace is eventual. A MULTI is refused there. |
-//! | 4 | An XREADGROUP on several streams is too large for one transaction. |
+//! | 4 | A command is too large for one transaction. `Rerun` if its database is kept together, else an XREADGROUP. |
 //! | 5 | A command cannot be split by key, a key is too long, or a MULTI exceeds a limit of the transaction. |
 //! | 6 | The options are too long to be repeated for each stream. |
 //! | 7 | The move was refused or is too large, and the target's type is not the reason. |
-//! | 8 | The commands are too large for a transaction, name all their keys, and can be one run. |
+//! | 8 | The commands can be one run, and are too large for a transaction or list a database that is kept together. |
 //! | 9 | A script has listed keys and uses many, its database has one leader, and it has had no conflict. |
 //! | 10 | The leader cannot run the script, or the script keeps asking for further listings. |
+//! | 11 | KEYS, DBSIZE or RANDOMKEY is for a database that is kept together. |
 //!
 //! Arrow 10 is the only one that leads back. It marks the task (`Across::returned`), so that arrow 9 is not taken a
 //! second time, and every job ends after a few changes of kind.
@@ -52,8 +53,8 @@
 //! GET begins as `Plain`, and another read as `Eventual`.
 //!
 //! The other seven kinds never change: `Look` (whether a blocked pop could go on), `WatchKeys` (WATCH), `Renewal`,
-//! `Wait` (WAIT), `Failover`, `Scripts` (the stored texts) and `Listing` (SCAN, KEYS, FLUSHDB and the like). `Across`
-//! and `Listed` run a `Listing` inside themselves for a script that lists keys.
+//! `Wait` (WAIT), `Failover`, `Scripts` (the stored texts) and `Flush`. `Across` and `Listed` run a `Listing` inside
+//! themselves for a script that lists keys, and a `Listing` runs a `Flush`.
 //!
 //! # Files
 //!
@@ -74,7 +75,7 @@
 //! | `across` | scripts, and commands that combine keys: read, run here, and commit if nothing has changed |
 //! | `snapshot`, `trial` | the keys and pages that `across` has fetched; running commands on them |
 //! | `listed` | a script that uses many listed keys, as a run with its listings |
-//! | `rerun` | commands that are too large for `across`, as a run again |
+//! | `rerun` | commands that only a single leader can execute |
 //! | `scripts` | the stored texts of scripts |
 //! | `pop`, `look`, `shift` | an attempt at a blocking pop; whether an attempt is worthwhile; LMOVE |
 //! | `streams` | XREADGROUP on streams of several groups |
@@ -82,6 +83,7 @@
 //! | `renewal` | renewing the watches of absent keys |
 //! | `failover` | SENTINEL FAILOVER |
 //! | `listing` | SCAN, KEYS, DBSIZE, RANDOMKEY and FLUSHDB |
+//! | `flush` | emptying a database that is kept together |
 //! | `eventual` | commands in eventual keyspaces |
 //! | `timing` | the times of a task's steps, and the command that has run longest |
 //! | `halt` | ending all jobs after a lapse of the node |
@@ -99,6 +101,7 @@ mod errors;
 mod eventual;
 mod failover;
 mod flights;
+mod flush;
 mod general;
 mod halt;
 mod invariants;

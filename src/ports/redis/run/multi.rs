@@ -3,7 +3,7 @@
 //!
 //! Nothing is read first, so there are no conflicts but those with WATCH. One key needs no transaction. MGET, MSET,
 //! DEL, EXISTS and reads of streams are split into one command for each key. If they are too large for a transaction,
-//! those commands run separately.
+//! they run as a long step in a database that is kept together, and otherwise separately.
 //!
 //! Each key has a share of a transaction's work and replies. An MGET that exceeds a share reads its keys separately, to
 //! learn their sizes, and then again together with shares that fit.
@@ -13,11 +13,13 @@ use super::ask::{Ask, KeyCommands, Ran};
 use super::errors::{CONTENDED, REPLY_LOST, needs_strong, partly_done, refusal};
 use super::eventual::Eventual;
 use super::io::DatabaseCall;
+use super::rerun::{Rerun, is_together};
 use super::streams::StreamByStream;
 use super::task::{Answers, Next, Task, TaskContext};
 use super::work::{Form, Name, Work, only_key};
 use bytes::Bytes;
 use gtstore_protocol::limits::{REDIS_RETRY_MS, REDIS_TRIAL_BYTES_MAX, VALUE_BYTES_MAX};
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::Key;
 use gtstore_protocol::wire::client::Rejection;
 use gtstore_values::call::Call;
@@ -132,6 +134,11 @@ impl Multi {
             return Ok(self.read_first());
         }
         if way == Way::Apart
+            && let Some(next) = self.stay_whole(cx)
+        {
+            return Ok(next);
+        }
+        if way == Way::Apart
             && let Some(task) = StreamByStream::of(&self.work)
         {
             return Ok(Next::Become(Box::new(task)));
@@ -168,6 +175,20 @@ impl Multi {
         };
         self.stage = Stage::Sent { placements, way };
         Ok(next)
+    }
+
+    /// How a command that is too large for a transaction goes on, unless its keys are to run separately.
+    fn stay_whole(&mut self, cx: &TaskContext<'_>) -> Option<Next> {
+        let database = self.work.only_database()?;
+        if cx.settings(database).is_none() {
+            self.stage = Stage::New;
+            return Some(Next::Ask(vec![Ask::first_use(database)]));
+        }
+        if !is_together(database, cx) || cx.local.node.is_planted(Mutant::SplitLargeCommand) {
+            return None;
+        }
+        let task = Rerun::long(database.clone(), self.work.clone());
+        Some(if task.is_possible(cx) { Next::Become(Box::new(task)) } else { self.read_first() })
     }
 
     /// Splits the work by key; `None` if some command combines keys, and so cannot be split.

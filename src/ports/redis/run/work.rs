@@ -1,6 +1,6 @@
 //! Commands that must take effect together: those of a MULTI, or one that names several keys.
 
-use super::ask::{Ask, What};
+use super::ask::Ask;
 use super::errors::NO_TIME;
 use super::io::{Database, DatabaseCall, Watched};
 use super::task::{Next, TaskContext};
@@ -145,9 +145,7 @@ impl Work {
             return Ok(None);
         };
         match cx.settings(database) {
-            None => {
-                Ok(Some(Next::Ask(vec![Ask::new(database, &Key::new(), What::Get { is_of_one_copy: true })])))
-            }
+            None => Ok(Some(Next::Ask(vec![Ask::first_use(database)]))),
             Some(_) if cx.age_ms >= REDIS_RETRY_MS => Err(NO_TIME),
             Some(_) => Ok(Some(Next::Pause(REDIS_PAUSE_MS_MAX))),
         }

@@ -252,15 +252,21 @@ fn the_owners_list_the_sectors_in_which_a_new_leader_has_missed_writes() {
     stage.cluster.kill(1);
     stage.cluster.connect(&[2, 3]);
     stage.pass(3000);
-    assert!(run(&mut stage, "KEYS *").starts_with("*103 "));
     assert_eq!(scan(&mut stage).len(), 103);
     assert!(stage.cluster.listed_bytes > 0);
+
+    // They cannot list one instant, so KEYS must wait for the repair.
+    let refusal = run(&mut stage, "KEYS *");
+    assert!(refusal.starts_with("-TRYAGAIN") || refusal.starts_with("-CLUSTERDOWN"), "{refusal}");
+    stage.cluster.repairs = true;
+    stage.pass(15_000);
+    assert!(run(&mut stage, "KEYS *").starts_with("*103 "));
 }
 
 #[test]
 fn a_script_gets_no_count_from_a_lease() {
     for reads in [Reads::Confirmed, Reads::Leased] {
-        let mut stage = together(Level::NEWEST);
+        let mut stage = together(Level::TWELVE);
         stage.cluster.change_table(|table| drop(table.edit_keyspace(DATABASE, &Edit::Reads(reads))));
         assert_eq!(run(&mut stage, "EVAL return(redis.call('dbsize')) 0"), ":100");
         assert_eq!(stage.cluster.listed_bytes > 0, reads == Reads::Leased);

@@ -84,7 +84,7 @@ use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Shard};
 use gtstore_protocol::wire::client::{Rejection, RequestRef};
 use gtstore_protocol::wire::peer::{Address, PeerRequest, Step, StepReply, StepRequest};
 use gtstore_values::register::{Holder, Rules};
-use jobs::call::{self, Behind, Call};
+use jobs::call::{self, Behind, Call, Precheck};
 use jobs::cell::NextInquiry;
 use jobs::ids::JobId;
 use jobs::job::{Job, Jobs, Later, Work};
@@ -254,7 +254,7 @@ impl Strong {
     fn has_long_work(&self) -> bool {
         self.settlements.is_busy()
             || self.leader.flights.iter().any(|(_, flight)| flight.bytes > LARGE_IN_FLIGHT_BYTES_MAX)
-            || self.jobs.iter().any(|job| matches!(&job.work, Work::Call(call) if call.is_long))
+            || self.jobs.iter().any(Job::is_long)
     }
 
     /// Handles an event of a pending row of [`Owner::Strong`]. The resulting proposals are sent at the next
@@ -468,6 +468,8 @@ impl Strong {
                     && self.leader.leads.use_leases(job.shard.0, &[job.shard.1], env)
                 {
                     self.answer_leased(id, env);
+                } else if job.writes_by_listing() && !env.is_planted(Mutant::WritePastListing) {
+                    self.jobs.close_gate(id, env);
                 }
             }
             Ok(Needs::Confirmation(mut sectors)) => {
@@ -488,8 +490,13 @@ impl Strong {
                 self.stepped.extend(self.jobs.remove(id).and_then(|job| job.answer(None, env)));
             }
             Err(later) => {
+                // Before each attempt a long step waits for its turn, in which other writes would take its keys again.
+                let awaits_turn = matches!(later, Later::Pause) && job.is_long();
                 if self.pacing.may_wait(job, &later, env) {
                     self.put_off(id, later, env);
+                }
+                if awaits_turn && !env.is_planted(Mutant::StarveLongStep) {
+                    self.jobs.keep_gate(id, env);
                 }
             }
         }
@@ -527,6 +534,13 @@ impl Strong {
             Later::Lead => {
                 job.delay();
                 self.jobs.parked.push(id);
+            }
+            Later::Precheck => {
+                if let Work::Call(call) = &mut job.work {
+                    call.precheck = Precheck::Asked;
+                }
+                let flight = self.leader.flights.confirm(job.shard, &redis::index::all_sectors(env), env);
+                self.leader.flights.add_job(flight, id, job);
             }
             Later::Pause => {
                 job.delay();

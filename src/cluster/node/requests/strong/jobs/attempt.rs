@@ -17,6 +17,7 @@ use crate::limits::{
     JOB_BYTES_MAX, JOB_READ_BYTES_MAX, LOCK_WAIT_MS_MIN, LOCK_WAIT_ROUNDS, UNWEIGHED_BYTES_MAX,
     WEIGHED_COPIES,
 };
+use crate::requests::strong::redis::index::{self, Index, Listing};
 use crate::requests::strong::redis::paging::{PageChanges, Source};
 use gtstore_engine::{HashedKey, Prefetch};
 use gtstore_protocol::limits::{PREFETCHED_KEYS, STRONG_FRAME_BYTES_MAX, VALUE_BYTES_MAX};
@@ -40,6 +41,8 @@ pub struct Attempt<'a> {
     patient_until: Instant,
     /// The bytes of registers that the job may still read.
     room: usize,
+    /// Whether a register was left out because it did not fit into `room`.
+    pub has_lacked_room: bool,
     later: Option<Later>,
     /// The job's changes to the pages of its collections.
     pub pages: PageChanges,
@@ -142,6 +145,7 @@ impl<'a> Attempt<'a> {
             scope,
             patient_until: scope.started.after_ms(patience_ms),
             room: rules.step.bytes(room.max(rules.redis_bytes_max + VALUE_BYTES_MAX)),
+            has_lacked_room: false,
             later: None,
             pages: PageChanges::default(),
         }
@@ -231,12 +235,14 @@ impl<'a> Attempt<'a> {
     pub fn with_any_key<T>(
         &mut self,
         reached: &mut Vec<Reached>,
+        listing: &Listing,
         since: u64,
         env: &mut Env,
         run: impl FnOnce(&PageCache<'_>, Outside<'_>) -> T,
     ) -> Result<T, Later> {
         let Self { rules, scope, patient_until, .. } = *self;
-        let (room, reached) = (Cell::new(self.room), RefCell::new(reached));
+        let (room, has_lacked_room, reached) =
+            (Cell::new(self.room), Cell::new(false), RefCell::new(reached));
         let (level, budget) = (env.base.view.level(), env.base.options.budget);
         if !self.leader.scripts.suits(level) || self.leader.scripts.budget() != budget {
             self.leader.scripts =
@@ -246,6 +252,7 @@ impl<'a> Attempt<'a> {
         let table = env.table().cloned();
         let keyspace = table.as_ref().and_then(|table| table.keyspaces.get(&scope.keyspace()));
         let write_quorum = keyspace.map_or(1, |keyspace| keyspace.settings.w);
+        let has_index = index::is_offered(scope.keyspace(), env);
         let fetch = |source: &mut Source<'_>, key: &Key| {
             let mut attempt = Attempt {
                 leader: source.leader,
@@ -254,11 +261,13 @@ impl<'a> Attempt<'a> {
                 scope,
                 patient_until,
                 room: room.get(),
+                has_lacked_room: false,
                 later: None,
                 pages: PageChanges::default(),
             };
             let got = attempt.get_all(std::iter::once(Asked::new(key)), source.env);
             room.set(attempt.room);
+            has_lacked_room.update(|it| it || attempt.has_lacked_room);
             match got {
                 Ok(mut got) => got.pop().flatten().map(|Used { shard, register, is_changed, .. }| {
                     let held = register.held();
@@ -281,10 +290,12 @@ impl<'a> Attempt<'a> {
             rules,
             env,
             |page_cache, source| {
+                let index = Index { listing, source, rules };
                 run(
                     page_cache,
                     Outside {
                         fetch: &|key| fetch(&mut source.0.borrow_mut(), key),
+                        index: has_index.then_some(&index),
                         scripts: scripts.as_deref(),
                         receivers: &|message| {
                             let source = &mut *source.0.borrow_mut();
@@ -299,6 +310,7 @@ impl<'a> Attempt<'a> {
                 )
             },
         )?;
+        self.has_lacked_room |= has_lacked_room.get();
         Ok(result)
     }
 
@@ -471,7 +483,10 @@ impl<'a> Attempt<'a> {
         let mut register = match open.map_or_else(read, Ok) {
             Ok(register) => register,
             Err(Miss::OnDisk) => return Err(Later::Disk),
-            Err(Miss::TooLarge) => return Ok(None),
+            Err(Miss::TooLarge) => {
+                self.has_lacked_room = true;
+                return Ok(None);
+            }
             Err(miss) => return Err(Later::Cell(leader.take_over(key, asked.key, term, miss, env))),
         };
         if let Some(lock) = register.lock() {

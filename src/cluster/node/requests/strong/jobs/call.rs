@@ -45,6 +45,14 @@ impl Arena {
     }
 }
 
+/// The confirmation of all terms of a keyspace, which a batch needs before it may write by a listing of its keys.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Precheck {
+    Unasked,
+    Asked,
+    Passed,
+}
+
 #[derive(Debug)]
 pub struct Call {
     pub to: ReplyTo,
@@ -74,6 +82,7 @@ pub struct Call {
     /// The questions for the receivers of messages that the node has asked between the call's arrival and the last
     /// attempt in which one of its scripts had such a message.
     pub questions: Range<u64>,
+    pub precheck: Precheck,
     /// Whether the call restores a page of a collection.
     pub is_for_page: bool,
     /// The answer to send if a majority accepts the proposal that the request is part of.
@@ -129,6 +138,7 @@ impl Call {
             commands: 0,
             is_long: false,
             is_cold: false,
+            precheck: Precheck::Unasked,
             questions: question..question,
             is_for_page: false,
             outcome: None,
@@ -167,6 +177,9 @@ impl Call {
                 _ => return Err(Rejection::ReservedKey),
             };
             call.batch = Some(Box::new(Batch::decode(batch).ok_or(Rejection::BadCommand)?));
+            if call.batch.as_ref().is_some_and(|batch| batch.is_long) {
+                call.lengthen();
+            }
         }
         let shard = checked.place.shard();
         let asked = match &command.action {

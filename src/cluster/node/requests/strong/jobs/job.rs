@@ -4,7 +4,7 @@
 //! for the disk or for memory, or in a flight. It runs from the start whenever it is woken. A job that ends early
 //! leaves its id in that place, and the id then finds nothing.
 
-use super::call::{Behind, Call};
+use super::call::{Behind, Call, Precheck};
 use super::ids::{CellId, JobId, Rank};
 use super::latest::Reads;
 use super::reclaim::Removal;
@@ -51,12 +51,14 @@ pub struct Jobs {
     excess_bytes: usize,
 }
 
-/// A job on several keys that holds back the later writes of its group, until it runs again.
+/// A job on several keys that holds back the writes of its group, until it runs again or ends.
 #[derive(Debug)]
 struct Gate {
     /// The keyspace, and the sector that stands for the group.
     group: Shard,
     job: JobId,
+    /// The jobs that have arrived up to this number pass.
+    open_until: u64,
 }
 
 /// The parts of a [`Job`] that running it needs, borrowed separately.
@@ -104,6 +106,8 @@ pub enum Later {
     Disk,
     /// An election, the recovery of earlier terms' proposals, or a checkpoint.
     Lead,
+    /// A majority's confirmation of the terms in all sectors of the job's keyspace.
+    Precheck,
     Pause,
     /// Disk space, which compaction or the other jobs of this turn have claimed.
     Space,
@@ -252,7 +256,7 @@ impl Jobs {
         if !self.gates.is_empty() {
             self.open_gate(id);
             let job = self.get(id)?;
-            let is_ahead = |gate: &Gate| gate.job.arrival < id.arrival && gate.group == job.group(env);
+            let is_ahead = |gate: &Gate| gate.open_until < id.arrival && gate.group == job.group(env);
             if id.rank != Rank::Unlock && !job.is_read() && self.gates.iter().any(is_ahead) {
                 self.gated.push(id);
                 return None;
@@ -266,7 +270,19 @@ impl Jobs {
     pub fn count_wait(&mut self, id: JobId, env: &Env) {
         let Some(job) = self.get_mut(id).filter(|job| job.has_several_keys()) else { return };
         job.waits = job.waits.saturating_add(1);
-        let gate = (job.waits >= WAITS_BEFORE_GATE).then(|| Gate { group: job.group(env), job: id });
+        self.keep_gate(id, env);
+    }
+
+    /// Has a job that has often waited for keys hold back the later writes of its group.
+    pub fn keep_gate(&mut self, id: JobId, env: &Env) {
+        let job = self.get(id).filter(|job| job.waits >= WAITS_BEFORE_GATE);
+        let gate = job.map(|job| Gate { group: job.group(env), job: id, open_until: id.arrival });
+        self.gates.extend(gate);
+    }
+
+    /// Has a job hold back all writes of its group while its frame is in flight.
+    pub fn close_gate(&mut self, id: JobId, env: &Env) {
+        let gate = self.get(id).map(|job| Gate { group: job.group(env), job: id, open_until: 0 });
         self.gates.extend(gate);
     }
 
@@ -289,7 +305,9 @@ impl Jobs {
         env: &mut Env,
     ) -> Option<(StepRequester, StepReply)> {
         let job = self.get_mut(id)?;
-        if decision.is_carried() || (!job.has_several_keys() && !decision.has_failed_in(job.shard.1)) {
+        if let Work::Call(call @ Call { precheck: Precheck::Asked, .. }) = &mut job.work {
+            call.precheck = if decision.is_carried() { Precheck::Passed } else { Precheck::Unasked };
+        } else if decision.is_carried() || (!job.has_several_keys() && !decision.has_failed_in(job.shard.1)) {
             return self.remove(id)?.answer(Some(decision), env);
         }
         job.delay();
@@ -415,6 +433,15 @@ impl Job {
             Work::Step(call) => matches!(call.step, Step::Whole { .. }),
             Work::Rewrite(_) | Work::Reclaim(..) => false,
         }
+    }
+
+    pub fn is_long(&self) -> bool {
+        matches!(&self.work, Work::Call(call) if call.is_long)
+    }
+
+    /// Whether the job may write by a listing of all keys.
+    pub fn writes_by_listing(&self) -> bool {
+        matches!(&self.work, Work::Call(call) if call.precheck == Precheck::Passed)
     }
 
     /// For a transaction's step that takes a lock: when it stops waiting for another transaction's lock.

@@ -12,6 +12,7 @@ use crate::requests::strong::consensus::round::Rounds;
 use crate::requests::strong::redis::claims::Claims;
 use crate::requests::strong::redis::long::LongSteps;
 use crate::requests::strong::redis::mirrors::{MirrorDrafts, MirrorJournal};
+use crate::requests::strong::redis::quiet::QuietVersions;
 use crate::requests::strong::redis::sketches::SketchCounts;
 use crate::requests::strong::redis::waiters::Waiters;
 use crate::space::{Verdict, Write};
@@ -40,6 +41,7 @@ pub struct Leader {
     pub journal: MirrorJournal,
     pub mirror_drafts: MirrorDrafts,
     pub sketch_counts: SketchCounts,
+    pub quiet_versions: QuietVersions,
     /// The Lua interpreter. It is shared, because a script uses it while the leader fetches keys for that script.
     pub scripts: Rc<Interpreter>,
     /// Counts the collections that this node has made, so that their ids differ.

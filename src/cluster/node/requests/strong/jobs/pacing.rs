@@ -70,9 +70,11 @@ impl Pacing {
             let bytes = if job.is_read() { reply_bytes } else { reply_bytes.max(job.reads.bytes) };
             // A long step has been checked against the free memory. Its frame may be in transit for minutes, in which
             // the other jobs need a part of the pool.
-            let is_long = matches!(&job.work, Work::Call(call) if call.is_long);
-            let taken =
-                (bytes * copies(job)).min(if is_long { env.base.pool_bytes_max / 2 } else { usize::MAX });
+            let taken = (bytes * copies(job)).min(if job.is_long() {
+                env.base.pool_bytes_max / 2
+            } else {
+                usize::MAX
+            });
             job.reads.release();
             job.reads.share = (bytes > POOL_BYTES_FREE).then(|| self.pool.take(taken));
         }
@@ -94,7 +96,7 @@ impl Pacing {
                 return false;
             }
             // These waits may be long, and the registers are likely to have changed by their end.
-            Later::Unlock(..) | Later::UnlockOrTimeout(..) | Later::Lead => {
+            Later::Unlock(..) | Later::UnlockOrTimeout(..) | Later::Lead | Later::Precheck => {
                 if own.max(asked) > POOL_BYTES_FREE {
                     job.reads.release();
                 }

@@ -16,6 +16,7 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Durability;
 use gtstore_protocol::types::{Key, Shard, Stamp, WallMs};
 use gtstore_protocol::wire::peer::Entry;
+use gtstore_values::commands::Kind;
 use gtstore_values::register::{Rules, may_be_collection};
 use gtstore_values::waste::{Portion, Shed, Waste, shed};
 
@@ -119,10 +120,16 @@ impl Leader {
         };
         let due = match result {
             Some(Shed::Portion { stored, has_more }) => {
+                // The expiry of a hash's field fails a WATCH, as in Redis.
+                let (is_quiet, from) = (head.register.kind == Kind::Stream, head.register.version);
                 head.register.replace(stored, Stamp(0), rules);
                 head.is_changed = true;
+                let to = head.register.version;
                 attempt.check_disk(std::iter::once(&head), env)?;
                 let needs = attempt.commit(std::iter::once(head), env);
+                if is_quiet {
+                    self.quiet_versions.note(HashedKey::new(scope.home, key), from, to, env);
+                }
                 if has_more && !env.is_planted(Mutant::ShedOnePortion) {
                     self.leads.of(scope.home, env).dead.waste.set(key, Some(WallMs(0)));
                 }

@@ -4,6 +4,7 @@
 //!
 //! A batch that changes nothing, and that can never arrive again, needs no receipt. Its proposal stores nothing.
 
+use super::index::Listing;
 use super::long::long_limits;
 use crate::env::Env;
 use crate::limits::PROPOSED_COPIES;
@@ -11,6 +12,7 @@ use crate::requests::strong::jobs::attempt::{Asked, Attempt, Reached, Scope};
 use crate::requests::strong::jobs::job::{Job, JobParts, Later, Work};
 use crate::requests::strong::jobs::leader::{Leader, Needs, RunResult, wait_for_time};
 use crate::space::{Verdict, Write};
+use gtstore_engine::HashedKey;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::wire::peer::Announcement;
 use gtstore_values::limits::REDIS_RUNS_BYTES;
@@ -37,6 +39,12 @@ impl Leader {
             let is_cold = call.is_cold && !env.is_planted(Mutant::OutgrowColdBatch);
             batch.may_outgrow_receipt = rules.has_reply_registers && !is_cold && has_room;
             batch.line_up(|key, awaited, waiter| self.waiters.ahead_of(keyspace, awaited, key, waiter, env));
+        }
+        if let Some(batch) = &mut call.batch {
+            batch.excuse_guards(|key| {
+                let shard = (scope.keyspace(), env.table()?.sector_of(key));
+                self.quiet_versions.find(HashedKey::new(shard, key), env)
+            });
         }
         let long = call.is_long.then(|| long_limits(env)).flatten();
         let long = long.map(|long| long.for_values_of(rules.redis_bytes_max));
@@ -83,19 +91,25 @@ impl Leader {
         // Load no more bytes than fit into one reply and into the memory pool. Commands whose keys are left out do not
         // run now, and are sent again.
         let bytes = REDIS_RUNS_BYTES.min(env.base.pool_bytes_max / if writes { PROPOSED_COPIES } else { 1 });
-        let mut keys = attempt.get_until(batch.keys().iter().map(asked), bytes, env)?;
-        if keys.len() < batch.keys().len() {
+        let has_too_many = batch.has_too_many_keys(rules.step);
+        let named = if has_too_many { &[] } else { batch.keys() };
+        let mut keys = attempt.get_until(named.iter().map(asked), bytes, env)?;
+        if keys.len() < named.len() {
             let rest = batch.rest_of_command(keys.len());
             keys.extend(attempt.get_all(rest.iter().map(asked), env)?);
         }
         let held = keys.iter().map(|used| used.as_ref().map(|used| used.register.held())).collect();
         keys.resize_with(batch.keys().len(), || None);
-        let setting = rules.setting(writes);
+        let (setting, listing) = (rules.setting(writes), Listing::new(scope, call.precheck));
         env.base.listeners.is_heard.set(false);
         let ran = match batch.reaches() {
-            true => attempt.with_any_key(&mut reached, call.questions.start, env, |page_cache, outside| {
-                batch.run_with(held, setting, Some(page_cache), Some(outside))
-            }),
+            true => attempt.with_any_key(
+                &mut reached,
+                &listing,
+                call.questions.start,
+                env,
+                |page_cache, outside| batch.run_with(held, setting, Some(page_cache), Some(outside)),
+            ),
             false => attempt.with_pages(env, |page_cache| batch.run(held, setting, Some(page_cache))),
         };
         let is_heard = env.base.listeners.is_heard.get();
@@ -105,13 +119,20 @@ impl Leader {
         call.is_cold |= ran.is_err();
         let (mut timings, mut ran) = (call.stop_timing(address, env), ran?);
         keys.extend(reached.iter_mut().map(Reached::take).map(Some));
+        let mut quiet = Vec::new();
         for (at, stored) in ran.changes {
             if let Some(Some(used)) = keys.get_mut(at) {
+                let from = used.register.version;
                 used.register.replace(stored, operation.stamp, rules);
                 used.is_changed = true;
+                if ran.quiet.binary_search(&at).is_ok() {
+                    quiet.push((HashedKey::new(used.shard, used.key()), from, used.register.version));
+                }
             }
         }
-        let fits = attempt.fits(keys.iter().flatten());
+        // Any other batch that cannot read all its keys leaves the command to a transaction, which has its own limits.
+        let is_too_large = has_too_many || (batch.is_long && attempt.has_lacked_room);
+        let fits = attempt.fits(keys.iter().flatten()) && !is_too_large;
         if (ran.needs_long_step || !fits) && !call.is_long && long_limits(env).is_some() {
             call.lengthen();
             return Err(Later::Pause);
@@ -119,16 +140,20 @@ impl Leader {
         if !fits {
             timings = None;
             keys.clear();
+            quiet.clear();
             ran.served.clear();
             attempt.pages = Default::default();
-            ran.replies = batch.run(vec![None; batch.keys().len()], setting, None).replies;
+            ran.replies = match batch.is_long {
+                true => batch.refuse(setting),
+                false => batch.run(vec![None; batch.keys().len()], setting, None).replies,
+            };
         }
         for used in keys.iter().flatten() {
             env.count_load(used.shard);
             env.note_use(used.shard, used.key());
         }
         let may_skip_receipt = call.is_only_copy && !call.may_be_applied && !batch.pops() && fits;
-        let needs = match own {
+        let mut needs = match own {
             Some(own) if may_skip_receipt && attempt.is_like_read(keys.iter().flatten(), env) => {
                 attempt.commit_nothing(own, keys.iter().flatten(), env)
             }
@@ -149,6 +174,8 @@ impl Leader {
         {
             self.flights[flight].announcements.push(Announcement { sender, batch: batch.seed() });
         }
+        listing.cover(&mut needs, self, env);
+        quiet.into_iter().for_each(|(key, from, to)| self.quiet_versions.note(key, from, to, env));
         for served in &ran.served {
             self.waiters.note_served(&batch.keys()[served.place].key, served.waiter);
         }

@@ -144,7 +144,7 @@ impl Leader {
 
     /// The clients' keys that are stored in a state which is proposed and undecided. A held frame is stored only once
     /// it is chosen, so its keys are among them only if they may have expired: the frame may have renewed them in time.
-    fn keys_in_flight(&self, keyspace: KeyspaceId, env: &Env) -> BTreeMap<SectorId, Vec<Key>> {
+    pub(super) fn keys_in_flight(&self, keyspace: KeyspaceId, env: &Env) -> BTreeMap<SectorId, Vec<Key>> {
         let mut keys: BTreeMap<SectorId, Vec<Key>> = BTreeMap::new();
         for (_, cell) in self.cells.iter().filter(|_| !env.is_planted(Mutant::CountInFlight)) {
             let is_undecided = match cell.state {

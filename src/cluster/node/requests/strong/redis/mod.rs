@@ -6,7 +6,9 @@
 //! | [`gets`] | the fast way for a batch of GETs |
 //! | [`timing`] | reporting how long a batch's commands have run |
 //! | [`count`] | counting and listing keys |
+//! | [`index`] | all keys of a database at the instant of a step |
 //! | [`marks`] | WATCH without a round |
+//! | [`quiet`] | the changes of streams that fail no WATCH |
 //! | [`long`] | the batches that need a long step |
 //! | [`replies`] | keeping long replies for a retry |
 //! | [`paging`] | the pages of large collections, as a job reads and changes them |
@@ -24,12 +26,14 @@ mod cached;
 pub(super) mod claims;
 mod count;
 pub(super) mod gets;
+pub(super) mod index;
 mod line;
 pub(super) mod long;
 mod marks;
 pub(super) mod mirrors;
 pub(super) mod orphans;
 pub(super) mod paging;
+pub(super) mod quiet;
 pub(super) mod replies;
 pub(super) mod sketches;
 mod timing;
