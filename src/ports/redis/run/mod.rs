@@ -383,7 +383,7 @@ impl Runner {
     /// The jobs that have ended since the last call.
     pub fn take_done(&mut self) -> impl Iterator<Item = Done> {
         self.open_jobs -= self.done.len();
-        self.done.drain(..)
+        self.done.drain(..).filter(|done| done.job_id != renewal::JOB)
     }
 
     /// Whether [`advance`](Self::advance) has work now.

@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
 /// The job of every renewal. It has no session, so its outcome is dropped.
-const JOB: JobId = JobId { conn: ConnId(local::CONN.0 - 3), number: 0 };
+pub(super) const JOB: JobId = JobId { conn: ConnId(local::CONN.0 - 3), number: 0 };
 /// The number of a mark whose key has been written. It lies below every version, so EXEC fails.
 const BROKEN: u64 = 0;
 

@@ -335,6 +335,11 @@ fn every_job_ends_despite_refusals_timeouts_abandoning_and_new_tables() {
             }
         }
         stage.finish(jobs);
+        // Dropping the watches ends their renewals, of which one may be in flight.
+        stage.outcomes.clear();
+        stage.serve();
+        stage.cluster.jump(crate::limits::REDIS_WATCH_RENEWAL_MS);
+        stage.advance();
         assert!(!stage.runner.is_due() && stage.runner.deadline().is_none(), "seed {seed}");
     }
 }
