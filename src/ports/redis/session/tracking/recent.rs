@@ -40,7 +40,7 @@ impl RecentReads {
     /// Adds a client's read of a key that it has not cached. The key's version must be asked for before that read.
     pub(super) fn add(&mut self, reader: (ClientId, Name), now: Instant) -> Option<ReadId> {
         self.ids.get(&reader).copied().into_iter().for_each(|earlier| drop(self.remove(earlier)));
-        let id = Some(self.next).filter(|_| self.reads.len() < READS_MAX)?;
+        let id = (self.reads.len() < READS_MAX).then_some(self.next)?;
         self.next += 1;
         self.ids.insert(reader.clone(), id);
         let until = now.after_ms(RECENT_MS);
