@@ -634,7 +634,8 @@ impl<'a> State<'a> {
 
     #[inline]
     fn store_as(&mut self, is_loud: bool, place: usize, stored: Option<Stored>) {
-        self.notes[place].is_loud |= is_loud;
+        // XGROUP CREATE can also create its stream, and that is never quiet.
+        self.notes[place].is_loud |= is_loud || self::stored(&self.held[place]).is_none();
         self.changed_bytes +=
             self.entry_bytes(place) + stored.as_ref().map_or(0, |stored| stored.bytes.len());
         self.notes[place].is_changed = true;

@@ -316,6 +316,14 @@ fn the_commands_of_consumer_groups_fail_no_watch() {
 }
 
 #[test]
+fn a_stream_that_is_deleted_and_made_anew_by_a_group_fails_a_watch() {
+    let reply = exec_after(&mut stage(Planted::NONE), "XLEN jobs", |stage| {
+        assert_eq!(["DEL jobs", "XGROUP CREATE jobs all $ MKSTREAM"].map(|it| run(stage, it)), [":1", "+OK"]);
+    });
+    assert_eq!(reply, "*-1");
+}
+
+#[test]
 fn an_entry_that_is_added_between_two_acknowledgements_fails_a_watch() {
     shows(Mutant::JoinQuietVersions, "*-1", |stage| {
         exec_after(stage, "XREADGROUP GROUP all one COUNT 2 STREAMS jobs >", |stage| {
