@@ -1,6 +1,8 @@
 //! Concurrent clients see only what one Redis could show them. The checker is in `tests/histories`.
 
+use super::client::{Client, addr_of};
 use super::moving::Redis;
+use crate::common::cluster::Cluster;
 use crate::common::installed;
 use std::process::Command;
 
@@ -28,4 +30,15 @@ fn a_real_redis_has_no_difference() {
     // `hz` is how often it looks at the timeouts of blocking pops.
     let Some(redis) = Redis::start(&["--hz", "500"]) else { return };
     check(1, vec![redis.port.addr()]);
+}
+
+#[test(alone)]
+fn three_nodes_have_no_difference_but_in_the_races_of_messages() {
+    /// The differences that `docs/reference/compatibility.md` lists under "The order of messages and writes".
+    const RACES: [&str; 5] =
+        ["publishers", "subscribers", "resubscribing", "reading-subscribers", "events-with-messages"];
+    let mut cluster = Cluster::new(3, 3);
+    assert_eq!(Client::of(&mut cluster.nodes[0]).ask("SET first use"), "OK");
+    let without = RACES.iter().map(|race| format!("--without={race}"));
+    check(1, without.chain(cluster.nodes.iter_mut().map(addr_of)).collect());
 }

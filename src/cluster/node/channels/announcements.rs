@@ -1,5 +1,5 @@
-//! A leader's notice that a batch with messages has taken effect (`docs/design/redis-connections.md`, "Messages and
-//! writes").
+//! A leader's notice that a batch with messages has taken effect
+//! (`docs/design/redis-connections.md`, "Messages and writes").
 //!
 //! It does not travel in the streams, but on the links that carry the leader's replies. So each node gets it before any
 //! reply that shows the batch's writes.

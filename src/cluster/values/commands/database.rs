@@ -104,7 +104,7 @@ impl<'a> View<'a> {
             let found = page.sure.into_iter().map(|key| (key, true));
             for (key, is_sure) in found.chain(page.unsure.into_iter().map(|key| (key, false))) {
                 let key = client_name(key);
-                if (!is_sure || key.is_empty()) && !matches(&key) {
+                if !matches(&key) {
                     continue;
                 }
                 self.hold(1, 2 * ITEM + BUFFER + key.len()).map_err(|error| self.note_over_limit(error))?;
