@@ -84,7 +84,8 @@ fn a_script_may_select_its_own_database_and_no_other() {
 #[ignore = "slow without optimisation"]
 fn a_script_that_is_too_long_for_a_short_step_runs_in_a_long_one() {
     const ADD: &str = "for at = 1, 5000 do redis.call('PFADD', 'visitors' .. at, at) end return 1";
-    const COUNT: &str = "local sum = 0 for at = 1, 5000 do sum = sum + redis.call('PFCOUNT', 'visitors' .. at) end return sum";
+    const COUNT: &str = "local sum = 0 for at = 1, 5000 do
+        sum = sum + redis.call('PFCOUNT', 'visitors' .. at) end return sum";
     const COMPUTE: &str = "local sum = 0 for at = 1, 2e7 do sum = sum + 1 end return sum";
     let mut stage = Stage::new(3);
     let client = stage.redis(2, REDIS_PORT);
