@@ -241,10 +241,8 @@ impl Run {
     fn fill(&mut self) -> Result<(), String> {
         self.read(1);
         self.pass(STALE_MS)?;
-        // A read may itself rewrite a key, as after an election. BCAST tells of that too, so such a client reads again.
-        for cache in self.caches.iter_mut().filter(|cache| cache.mode.contains("BCAST")) {
-            KEYS.into_iter().for_each(|key| cache.read(key, &mut self.stage));
-        }
+        // The first read may itself rewrite a key, as after an election, and so invalidate it.
+        self.read(1);
         self.pass(STALE_MS)?;
         // The hash is exempt, since it is not cached just after one of its fields has expired.
         let lacks = |cache: &&Cache| KEYS.iter().any(|&key| key != HASH && !cache.values.contains_key(key));
