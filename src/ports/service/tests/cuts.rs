@@ -40,8 +40,14 @@ fn fault(nodes: u32, cut: &Cut, loss: Loss, planted: Planted) -> Option<String> 
     let clients = Vec::from_iter((1..=nodes).map(|node| stage.redis(node, REDIS_PORT)));
     clients.iter().for_each(|&client| stage.send(client, &format!("SET key{} next", client.node)));
     let mut serving = BTreeSet::new();
-    for &client in &clients {
-        let reply = reply_or_close(&mut stage, client);
+    for mut client in clients {
+        let mut reply = reply_or_close(&mut stage, client);
+        if reply != "+OK" && stage.is_closed(client) {
+            // The first write of a leader that does not hear this node closes its clients, but only once.
+            client = stage.redis(client.node, REDIS_PORT);
+            stage.send(client, &format!("SET key{} next", client.node));
+            reply = reply_or_close(&mut stage, client);
+        }
         if reply == "+OK" {
             serving.insert(client.node);
         } else if !stage.is_closed(client) && cut_leaves_a_leader(cut, loss) {
