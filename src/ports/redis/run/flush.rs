@@ -5,8 +5,8 @@
 //! a short step --too many keys--> the manager replaces the keyspace --declined--> a long step
 //!      '--a lock, or large values--> a long step --refused--> the manager replaces the keyspace
 //! ```
-//! A database that looks large skips the short step. A cluster can create only so many keyspaces in its life, so no
-//! refusal that may pass leads to a replacement.
+//! A database that looks large skips the short step. Each replacement uses up one of the cluster's keyspace ids, so
+//! a refusal that may pass leads to none.
 
 use super::ask::{Answer, Ask, What};
 use super::errors::{FLUSH_UNKNOWN, refusal};
