@@ -113,6 +113,8 @@ pub(crate) const IMPORT_QUEUE_BYTES: usize = 512 << 10;
 /// Writes that an import or a restore keeps in flight: at first, and at most. Each waits for a disk sync, so no more
 /// than that many are stored per sync.
 pub(crate) const WINDOW_WRITES: (usize, usize) = (2048, 8192);
+/// The fewest writes that an import or a restore keeps in flight, when the cluster keeps refusing some for load.
+pub(crate) const WINDOW_WRITES_MIN: usize = 32;
 /// More writes are kept in flight if those are answered within the first of these times, in milliseconds, and fewer if
 /// they take longer than the second. Nodes refuse a request that has waited for half a second.
 pub(crate) const WINDOW_ROUND_MS: (u32, u32) = (40, 100);

@@ -41,7 +41,8 @@ struct Lot {
 impl<'a> Writing<'a> {
     pub(super) fn new(store: &'a mut Store) -> Self {
         let timeout_ms = Some(store.options().timeout_ms).filter(|&ms| ms > 0).unwrap_or(REQUEST_TTL_MS);
-        Self { store, lots: VecDeque::new(), window: Window::new(), link: Link::new(timeout_ms) }
+        let window = Window::new(store.load_refusals());
+        Self { store, lots: VecDeque::new(), window, link: Link::new(timeout_ms) }
     }
 
     fn bytes_in_flight(&self) -> usize {
@@ -64,7 +65,7 @@ impl<'a> Writing<'a> {
                 if let Some((at, lot)) = lot.and_then(|lot| Some((lot.ids.binary_search(&id).ok()?, lot))) {
                     lot.outcomes[at] = Some(outcome);
                     lot.open -= 1;
-                    window.note_end();
+                    window.note_end(store.load_refusals());
                     if lot.open == 0 {
                         let took_ms = u64::try_from(lot.began.elapsed().as_millis()).unwrap_or(u64::MAX);
                         link.learn(Trip {

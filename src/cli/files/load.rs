@@ -128,6 +128,7 @@ impl<'a> Load<'a> {
     /// Prepares to write to the store's current keyspace.
     pub(super) fn new(store: &'a mut Store) -> Result<Self, Failure> {
         let mut load = Self {
+            window: Window::new(store.load_refusals()),
             store,
             conflict: Conflict::Lww,
             is_strong: false,
@@ -136,7 +137,6 @@ impl<'a> Load<'a> {
             waiting: AHashMap::new(),
             keys: AHashMap::new(),
             waiting_bytes: 0,
-            window: Window::new(),
             block: BytesMut::new(),
             silence: Silence::default(),
         };
@@ -373,7 +373,7 @@ impl<'a> Load<'a> {
         };
         let Waiting { key, place, size, replaced, .. } = waiting;
         self.waiting_bytes -= size;
-        self.window.note_end();
+        self.window.note_end(self.store.load_refusals());
         match outcome {
             Ok(()) => self.silence.end(),
             Err(error) => {

@@ -389,6 +389,13 @@ impl Store {
         done
     }
 
+    /// How many attempts have been refused because the cluster was too busy, or the user was over its rate limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn load_refusals(&self) -> u64 {
+        self.client.load_refusals()
+    }
+
     /// Runs `work` with puts that lose against every other write of their key. It is only for `lww` keyspaces.
     #[doc(hidden)]
     pub fn yielding<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {

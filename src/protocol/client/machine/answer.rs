@@ -151,6 +151,7 @@ impl Client {
         | DataResult::Found { context, .. }
         | DataResult::Missing { context } = &reply.result
         {
+            self.served_at = now.mono;
             self.observe(now, &row, context);
         }
         let answer = match (reply.result, &row.job) {
@@ -200,6 +201,12 @@ impl Client {
         out: &mut Vec<Output>,
     ) {
         row.attempt_failed(reason);
+        if matches!(
+            reason,
+            Rejection::Overloaded | Rejection::Contended | Rejection::Expired | Rejection::OverLimit
+        ) {
+            self.note_load_refusal(&mut row);
+        }
         if row.needs_restamp(reason) {
             return self.restamp(now, id, row, out);
         }

@@ -9,7 +9,8 @@
 //! `bundle` (many puts in one request).
 //!
 //! Import and export turn on [`Client::insist`]: their calls are retried for ten seconds while nodes are down or
-//! overloaded, a write under its original operation id. No user is waiting for any single one of those calls.
+//! overloaded, a write under its original operation id. A call that is refused for load is retried for as long as others
+//! are served. No user is waiting for any single one of those calls.
 //!
 //! [`crate::client`] states the rules for all other retries.
 
@@ -95,6 +96,9 @@ pub struct Client {
     bundles: Bundles,
     number: u32,
     insists: bool,
+    /// When a read or write last got its result.
+    served_at: Instant,
+    load_refusals: u64,
     yields: bool,
     is_patient: bool,
 }
@@ -135,6 +139,8 @@ impl Client {
             bundles: Bundles::default(),
             number: 0,
             insists: false,
+            served_at: Instant(0),
+            load_refusals: 0,
             yields: false,
             is_patient: false,
             options,
@@ -158,6 +164,13 @@ impl Client {
     #[must_use]
     pub fn has_manager(&self) -> bool {
         self.managers().next().is_some()
+    }
+
+    /// How many attempts have been refused because the cluster was too busy, or the user was over its rate limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn load_refusals(&self) -> u64 {
+        self.load_refusals
     }
 
     /// Sets whether new calls are retried for [`INSIST_MS`] while nodes are down or overloaded. For import and
@@ -258,7 +271,7 @@ impl Client {
             job,
             deadline: now.mono.after_ms(u64::from(ttl_ms)),
             ttl_ms,
-            insists_until: if insists { now.mono.after_ms(INSIST_MS) } else { now.mono },
+            insists_until: insists.then(|| now.mono.after_ms(INSIST_MS)),
             yields: self.yields,
             shares_name: false,
             began: self.time.to_true(now.mono),
@@ -530,7 +543,14 @@ impl Client {
 
     /// Whether a transient failure restarts this call.
     fn may_restart(&self, now: Now, row: &Row) -> bool {
-        now.mono < row.insists_until && !self.is_forgotten(now, row)
+        row.insists_until.is_some_and(|until| now.mono < until) && !self.is_forgotten(now, row)
+    }
+
+    /// Notes that a call was refused for load. If other calls are served meanwhile, this one has only lost its turn. So
+    /// its [`INSIST_MS`] count from the latest result.
+    fn note_load_refusal(&mut self, row: &mut Row) {
+        self.load_refusals += 1;
+        row.insists_until = row.insists_until.map(|until| until.max(self.served_at.after_ms(INSIST_MS)));
     }
 
     /// When a call that is restarted now goes on.

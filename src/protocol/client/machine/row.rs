@@ -126,7 +126,7 @@ pub(crate) struct Row {
     /// The timeout in milliseconds. It starts again whenever a transient failure restarts the call.
     pub(crate) ttl_ms: u32,
     /// Until this time, a transient failure restarts the call with a fresh timeout instead of ending it with an error.
-    pub(crate) insists_until: Instant,
+    pub(crate) insists_until: Option<Instant>,
     /// True for a put that must lose against every other write of its key.
     pub(crate) yields: bool,
     /// True for a put that has left a bundle. Other puts may have its operation id too, so that is never reused.

@@ -176,6 +176,44 @@ fn who_insists_has_calls_that_failed_for_now_asked_for_anew() {
     assert_eq!((world.client.pending(), world.client.bytes), (0, 0));
 }
 
+/// Lets a second pass, refuses all attempts that were sent, and serves one read if `serves`.
+fn refuse_for_a_second(world: &mut World, reason: Rejection, serves: bool) {
+    for _ in 0..10 {
+        for (addr, request, _) in Vec::from_iter(world.sends.drain(..)) {
+            world.answer(&addr, request, DataResult::Refused(reason.into()));
+        }
+        if serves && world.sends.is_empty() && world.done.is_empty() {
+            world.call(get("other"));
+            let (addr, request, _) = world.sent();
+            world.answer(&addr, request, DataResult::Missing { context: Context::default() });
+            world.outcome().unwrap();
+        }
+        world.pass_ms(100);
+    }
+}
+
+#[test]
+fn who_insists_outlasts_refusals_for_load_while_other_calls_are_served() {
+    let seconds = INSIST_MS / 1000;
+    for (reason, insists, lasts) in [
+        (Rejection::Overloaded, true, true),
+        (Rejection::OverLimit, true, true),
+        (Rejection::Contended, true, true),
+        (Rejection::Expired, true, true),
+        (Rejection::Sealed, true, false),
+        (Rejection::Overloaded, false, false),
+    ] {
+        let mut world = World::new(Routing::Forwarder);
+        world.client.insist(insists);
+        world.call(put("k"));
+        (0..3 * seconds).for_each(|_| refuse_for_a_second(&mut world, reason, true));
+        assert_eq!(world.done.is_empty(), lasts, "{reason:?}");
+        assert_eq!(world.client.load_refusals() > 0, reason != Rejection::Sealed);
+        (0..seconds + 2).for_each(|_| refuse_for_a_second(&mut world, reason, false));
+        assert_eq!(world.outcome().unwrap_err().reason, Some(reason.into()), "it ends without progress");
+    }
+}
+
 #[test]
 fn a_read_that_is_given_up_leaves_no_request_behind_with_the_server_that_was_slow() {
     let mut world = World::new(Routing::Direct);
