@@ -133,6 +133,36 @@ fn functions_are_not_left_out_with_success() {
 }
 
 #[test]
+fn a_scan_does_not_end_with_success_if_a_module_may_have_data_of_its_own() {
+    let Some(redis) = hosted(&[]) else { return };
+    write(&mut redis.client(), "SET k v");
+    let url = behind_proxy(&redis, |line| {
+        let module = b"module:name=cron,";
+        if line.starts_with(b"executable:") && line.len() > module.len() {
+            line[..module.len()].copy_from_slice(module);
+        }
+    });
+    let cluster = Cluster::new(1, 1);
+    says(run(&cluster, &["import", &url, "--dry-run"]), 2, "module \"cron\" keeps beside its keys");
+    let (code, said) = run(&cluster, &["import", &url]);
+    assert!(said.contains("imported 1 value, 0 failed"), "{said}");
+    says((code, said), 2, "the cluster lacks any data that the module \"cron\" keeps");
+}
+
+#[test]
+fn the_producers_of_a_stream_are_named_however_it_is_read() {
+    let cluster = Cluster::new(1, 1);
+    for redis in [Redis::start(&[]), hosted(&[]), hosted(&["DUMP"])] {
+        let Some(redis) = redis else { return };
+        // Only Redis 8.6 and later have such producers.
+        if redis.client().ask("XADD events IDMP shop 1 * a b").contains("ERR") {
+            return;
+        }
+        says(run(&cluster, &["import", &redis.url()]), 2, "idempotent producers");
+    }
+}
+
+#[test]
 fn a_set_whose_members_expire_is_named_however_it_is_read() {
     let cluster = Cluster::new(1, 1);
     for redis in [Redis::start(&[]), hosted(&[]), hosted(&["DUMP"])] {

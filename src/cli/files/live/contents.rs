@@ -34,6 +34,14 @@ pub(super) struct Piece {
     /// The master's slots in a Redis Cluster. No client can read a key that it has of another slot, as a migration
     /// leaves them, and such a key must not replace the one of the slot's master.
     pub(super) slots: Option<Slots>,
+    /// What the master has, or may have, that the file does not show. Each is a noun.
+    pub(super) unseen: BTreeSet<String>,
+}
+
+impl Piece {
+    pub(super) fn snapshot(file: File, slots: Option<Slots>) -> Self {
+        Self { file, form: Form::Snapshot, slots, unseen: BTreeSet::new() }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,7 +81,8 @@ impl Contents {
 
     /// Visits all items. A key of another master's slots comes as one that cannot be stored.
     pub(super) fn walk(&self, visit: Visit<'_>) -> io::Result<()> {
-        for Piece { file, form, slots } in &self.pieces {
+        for Piece { file, form, slots, unseen } in &self.pieces {
+            unseen.iter().try_for_each(|what| visit(Item::LeftOut(what.clone()), &mut |_| Ok(())))?;
             let mut input = BufReader::new(file);
             input.rewind()?;
             let mut visit_own = |item: Item, read: Read<'_>| match (item, slots) {

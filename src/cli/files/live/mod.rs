@@ -48,7 +48,7 @@ use crate::output::{Output, bytes_cell, cells, object};
 use crate::progress::Progress;
 use changes::Name;
 use connection::Dialer;
-use contents::{Contents, Form, Piece};
+use contents::{Contents, Piece};
 use doubt::Doubt;
 use follow::Follower;
 use gtstore_client::StoreOptions;
@@ -321,7 +321,7 @@ impl<'a> Run<'a> {
             .knowing(self.sentinels.as_ref());
         let offset = position.offset;
         let link = Link::open(master.dialer.clone(), connection, position, sentinels)?;
-        let contents = Contents { pieces: vec![Piece { file, form: Form::Snapshot, slots: None }] };
+        let contents = Contents { pieces: vec![Piece::snapshot(file, None)] };
         let survey =
             self.survey(&contents, &|database| target.room(database)).map_err(|error| {
                 match error.kind() {

@@ -173,9 +173,7 @@ impl Reading<'_> {
             self.check_same(master)?;
         }
         match self.snapshot(master) {
-            Ok((Received { file, .. }, _)) => {
-                Ok(Piece { file, form: Form::Snapshot, slots: master.slots.clone() })
-            }
+            Ok((Received { file, .. }, _)) => Ok(Piece::snapshot(file, master.slots.clone())),
             Err(Halt::Refused(error)) => self.scan(master, &format!("gives no snapshot ({error})"), false),
             Err(halt) => Err(halt),
         }
@@ -229,6 +227,7 @@ impl Reading<'_> {
             file: spool.reader()?,
             form: Form::Scanned { was_changed: scan.has_changed },
             slots: master.slots.clone(),
+            unseen: scan.into_unseen(),
         })
     }
 

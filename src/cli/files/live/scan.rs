@@ -6,7 +6,7 @@ use super::contents::{UNKNOWN_TYPE, UNREADABLE, record};
 use super::origin::Master;
 use super::patience::{at, is_final, lasting};
 use super::source::{Dumped, Info, Source};
-use super::{typed, watch};
+use super::{survey, typed, watch};
 use crate::files::FAILURES_TOLD;
 use crate::limits::{SCAN_BYTES, SCAN_EXPIRY_ATTEMPTS, SCAN_KEYS_MAX, SOURCE_INSPECT_EVERY};
 use ahash::AHashSet;
@@ -42,6 +42,8 @@ pub(super) struct Scan<'a> {
     unreadable: u64,
     /// Why the first of them could not be read, until the caller has told the user.
     pub(super) news: Option<String>,
+    /// What the keys have that their records lack, each as a noun.
+    unseen: BTreeSet<String>,
 }
 
 /// The progress in one database.
@@ -79,6 +81,7 @@ impl<'a> Scan<'a> {
             keys: 0,
             unreadable: 0,
             news: None,
+            unseen: BTreeSet::new(),
         })
     }
 
@@ -86,6 +89,14 @@ impl<'a> Scan<'a> {
     pub(super) fn step(&mut self) -> io::Result<Option<Vec<u8>>> {
         let Some(&database) = self.databases.first() else { return Ok(None) };
         self.advance(database).map(Some).inspect_err(|_| self.inspected_at = None)
+    }
+
+    /// What the source has, or may have, that the records lack. Each is a noun.
+    pub(super) fn into_unseen(mut self) -> BTreeSet<String> {
+        // Only this section has the modules' own fields. Without them, no module passes for unused.
+        let fields = self.source.info("modules").map(|info| info.0).unwrap_or_default();
+        self.unseen.extend(survey::module_data(&Info(fields + &self.master.info.0)));
+        self.unseen
     }
 
     fn advance(&mut self, database: u64) -> io::Result<Vec<u8>> {
@@ -180,7 +191,7 @@ impl<'a> Scan<'a> {
         let dumped = if self.lacks_dump { None } else { self.try_each(database, "DUMP", keys)? };
         let Some(replies) = dumped else {
             self.lacks_dump = true;
-            return typed::payloads(&mut self.source, database, keys, &self.master.info);
+            return typed::payloads(&mut self.source, database, keys, &self.master.info, &mut self.unseen);
         };
         let (mut payloads, mut others) = (vec![None; keys.len()], Vec::new());
         for (at, reply) in replies.into_iter().enumerate() {
@@ -193,7 +204,8 @@ impl<'a> Scan<'a> {
             }
         }
         let other_keys = Vec::from_iter(others.iter().map(|&at| keys[at].clone()));
-        let typed = typed::payloads(&mut self.source, database, &other_keys, &self.master.info)?;
+        let typed =
+            typed::payloads(&mut self.source, database, &other_keys, &self.master.info, &mut self.unseen)?;
         others.into_iter().zip(typed).for_each(|(at, payload)| payloads[at] = payload);
         Ok(payloads)
     }

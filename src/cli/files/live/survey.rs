@@ -21,6 +21,8 @@ const OPERATING: &str = "acl bgrewriteaof bgsave cluster commandlog config debug
     module psync replconf replicaof save shutdown slaveof slowlog sync";
 /// Modules that a server always has. If they are used, their commands and keys show it.
 const BUILT_IN: [&str; 2] = ["lua", "vectorset"];
+/// Further modules that save nothing but their keys.
+const KEYS_ONLY: [&str; 4] = ["ReJSON", "bf", "json", "timeseries"];
 
 /// The contents of a source.
 #[derive(Default)]
@@ -131,9 +133,7 @@ impl Survey {
     /// A sentence for each thing that an application of the source may use, and that it would lack here.
     pub(super) fn warnings(&self, info: &Info) -> Vec<String> {
         let mut warnings = missing_commands(info);
-        let modules =
-            info.fields().filter(|field| field.0 == "module").filter_map(|field| inner(field.1, "name"));
-        let modules = joined(BTreeSet::from_iter(modules.filter(|name| !BUILT_IN.contains(name))), ", ");
+        let modules = joined(modules(info), ", ");
         if !modules.is_empty() {
             warnings.push(format!("the source has loaded the modules {modules}, and GTStore has no modules"));
         }
@@ -148,6 +148,21 @@ impl Survey {
         }
         warnings
     }
+}
+
+/// The names of the modules that the source has loaded.
+fn modules(info: &Info) -> BTreeSet<&str> {
+    let names = info.fields().filter(|field| field.0 == "module").filter_map(|field| inner(field.1, "name"));
+    names.filter(|name| !BUILT_IN.contains(name)).collect()
+}
+
+/// A noun for each module that may have data beside its keys, which only a snapshot would show. Redis' usual builds
+/// load the module `search`, so that one counts only if it may have an index.
+pub(super) fn module_data(info: &Info) -> impl Iterator<Item = String> {
+    let has_no_index = info.number("search_number_of_indexes") == Some(0);
+    let is_harmless = move |name: &str| KEYS_ONLY.contains(&name) || name == "search" && has_no_index;
+    let names = modules(info).into_iter().filter(move |name| !is_harmless(name));
+    names.map(|name| format!("any data that the module {} keeps beside its keys", quoted(name.as_bytes())))
 }
 
 pub(super) fn told_left_out(what: &str) -> String {
@@ -252,6 +267,16 @@ mod tests {
             assert_eq!(options(policy).unwrap(), "--when-full evict-expiring");
         }
         assert_eq!(["noeviction", "unheard-of"].map(options), [None, None]);
+    }
+
+    #[test]
+    fn a_module_may_have_data_of_its_own_unless_it_is_known_to_have_none() {
+        let usual =
+            ["vectorset", "search", "bf", "ReJSON", "timeseries"].map(|it| format!("module:name={it}\r\n"));
+        let count = |more: &str| module_data(&Info(usual.concat() + more)).count();
+        assert_eq!(count("search_number_of_indexes:0"), 0);
+        assert_eq!(count("search_number_of_indexes:2"), 1);
+        assert_eq!(count("module:name=cron,ver=1"), 2);
     }
 
     #[test]

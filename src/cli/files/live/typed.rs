@@ -5,9 +5,9 @@ use super::contents::UNKNOWN_TYPE;
 use super::source::{Info, Source, is_error};
 use bytes::Bytes;
 use gtstore_values::commands::Kind;
-use gtstore_values::rdb::{EXPIRING_SET, Encoder, Part, Server, StreamId, payload};
+use gtstore_values::rdb::{EXPIRING_SET, Encoder, PRODUCER_IDS, Part, Server, StreamId, payload};
 use gtstore_values::reply::Reply;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 /// Each type by its name, with the command that reads a whole value, split at the key.
@@ -21,12 +21,13 @@ const READS: [(&str, Kind, &[&str], &[&str]); 6] = [
 ];
 
 /// For each key, a payload like that of DUMP. It is `None` if the key is gone, and says what the key is if no key
-/// here can hold it.
+/// here can hold it. What the payloads lack is added to `left_out`.
 pub(super) fn payloads(
     source: &mut Source,
     database: u64,
     keys: &[Bytes],
     info: &Info,
+    left_out: &mut BTreeSet<String>,
 ) -> io::Result<Vec<Option<Bytes>>> {
     let types = source.run(database, keys.iter().map(|key| request(&[&b"TYPE"[..], key])).collect())?;
     let (mut payloads, mut kinds, mut questions) = (vec![None; keys.len()], Vec::new(), Vec::new());
@@ -42,6 +43,9 @@ pub(super) fn payloads(
     }
     let mut values = Vec::new();
     for ((at, kind), reply) in kinds.into_iter().zip(source.run(database, questions)?) {
+        if kind == Kind::Stream && value_of(&reply, "pids-tracked").and_then(number_of) > Some(0) {
+            left_out.insert(PRODUCER_IDS.to_owned());
+        }
         values.push((at, kind, parts_of(kind, reply).ok_or_else(malformed)?));
     }
     let (redis, valkey) = (info.version("redis_version"), info.version("valkey_version"));
