@@ -18,7 +18,7 @@ use super::compression::{Codec, Compression};
 use super::databases::remember;
 use super::formats::Plan;
 use super::formats::input::{Chunks, Input, Sample};
-use super::record::{Found, Notes, Sink};
+use super::record::{Found, Notes, Sink, refusal};
 use crate::options::{Charset, Choices, Databases, FileFormat};
 use crate::output::joined;
 use aof::Standing;
@@ -114,6 +114,9 @@ impl Reading {
                 aof::check_head(head, source.may_grow())?;
             }
             return Ok(Self { plan, charset: Charset::Bytes, line_end: b'\n' });
+        }
+        if matches!(source.compression, Some(Codec::ValkeyLz4 | Codec::ValkeyZstd)) {
+            return Err(refusal("it is a compressed snapshot of Valkey that is cut short or damaged"));
         }
         let charset = encoding::choose(head, source.is_whole(), choices)?;
         let text = encoding::sample(head, charset);

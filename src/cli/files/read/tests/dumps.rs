@@ -164,6 +164,7 @@ fn the_compressed_snapshots_of_valkey_9_2_are_read_and_checked() {
         let mut file = gtstore_protocol::text::from_hex(hex.as_bytes()).unwrap();
         assert_eq!(piped(&file).says(codec).says("\"p\" is a path hash").pairs(), "a=1");
         piped(&file[..file.len() - 1]).is_refused("cut short");
+        piped(&file[..7]).is_refused("cut short");
         piped([&file[..], b"*1\r\n$4\r\nPING\r\n"].concat()).is_refused("damaged");
         // The snapshot itself has no checksum.
         file[40] ^= 1;
