@@ -62,6 +62,7 @@ sweeps! {
     a_listing_by_prefix_has_exactly_the_keys_with_it: Prefixes, 0..5;
     blocked_clients_are_served_soon_and_in_order: Waiters, 0..6;
     a_write_that_was_given_up_replaces_no_newer_one: Late, 0..10;
+    a_transaction_on_a_link_that_was_just_closed_does_not_run: Late, 1678..1679;
     each_acknowledged_job_is_delivered_or_still_queued: Queues, 0..6;
     a_node_that_comes_back_from_an_orderly_stop_is_no_failure: Queues, 1170..1171;
     a_command_that_arrives_between_two_outages_may_run: Redis, 20815..20816;

@@ -210,6 +210,8 @@ macro_rules! with_feature_bugs {
         KeepDownPeer,
         /// A node goes on serving the links that an absent peer had dialed before.
         ServeAbsentPeer,
+        /// A node serves the requests that it has read from an absent peer's link before it closed that link.
+        ServeClosedLink,
         /// A node does not tell its other peers of an absence.
         KeepAbsenceToSelf,
         /// A node closes its Redis clients after a stall, although no peer has missed it.

@@ -18,11 +18,13 @@ const KEPT_MAX: usize = 8;
 #[derive(Debug, Default)]
 pub struct Callers(BTreeMap<NodeId, Caller>);
 
-/// One peer's links to this node, and its replaced incarnations. Both lists have the oldest first.
+/// One peer's links to this node, and its replaced incarnations. All lists have the oldest first.
 #[derive(Debug, Default)]
 struct Caller {
     /// The peer's foreground links, each with the incarnation that it has named on that link.
     links: Vec<(ConnId, Incarnation)>,
+    /// The links that were closed because the peer was absent.
+    fenced: Vec<ConnId>,
     replaced: Vec<Incarnation>,
     /// When the peer's last request came.
     called_at: Instant,
@@ -36,7 +38,8 @@ impl Callers {
             // ids are given out in order.
             self.0.pop_last();
         }
-        let links = &mut self.0.entry(peer).or_default().links;
+        let Caller { links, fenced, .. } = self.0.entry(peer).or_default();
+        fenced.retain(|&known| known != conn);
         links.retain(|&(known, _)| known != conn);
         links.push((conn, life));
         if links.len() > KEPT_MAX {
@@ -64,8 +67,18 @@ impl Callers {
 
     /// Closes the links of one incarnation, which may dial again.
     pub fn close(&mut self, peer: NodeId, life: Incarnation, out: &mut Vec<Output>) {
-        let Some(Caller { links, .. }) = self.0.get_mut(&peer) else { return };
-        out.extend(links.extract_if(.., |(_, named)| *named == life).map(|(conn, _)| Output::Close(conn)));
+        let Some(Caller { links, fenced, .. }) = self.0.get_mut(&peer) else { return };
+        for (conn, _) in links.extract_if(.., |(_, named)| *named == life) {
+            out.push(Output::Close(conn));
+            fenced.push(conn);
+        }
+        fenced.drain(..fenced.len().saturating_sub(KEPT_MAX));
+    }
+
+    /// Whether this node has [closed](Self::close) a link. Requests that were read before may still be handed over.
+    #[inline]
+    pub fn is_fenced(&self, peer: NodeId, conn: ConnId) -> bool {
+        self.0.get(&peer).is_some_and(|caller| caller.fenced.contains(&conn))
     }
 
     /// Whether a peer has introduced itself on this link, and this node has not closed the link since.

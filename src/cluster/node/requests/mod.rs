@@ -316,8 +316,8 @@ impl Requests {
     /// been away too. A write that has run still gets its result, which may hold a popped element.
     pub fn stop_writes_after_lapse(&mut self, env: &mut Env) {
         self.stop_writes(|to| to.is_port() || matches!(to, ReplyTo::Forwarder(_)));
-        self.strong.refuse_own_transactions();
-        self.transactions.stop_writes_of_ports(&mut self.strong, env);
+        self.strong.refuse_whole_transactions();
+        self.transactions.stop_writes(&mut self.strong, env);
     }
 
     /// Keeps these writes of the Redis port from running, because their clients have left.

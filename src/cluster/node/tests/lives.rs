@@ -1,6 +1,7 @@
 //! Tests of how nodes detect that a peer's data directory was restored from a snapshot, and how that peer catches up.
 
 use super::*;
+use gtstore_protocol::wire::peer::Absence;
 use gtstore_protocol::ring::{Level, Managers};
 use gtstore_protocol::wire::peer::Heartbeat;
 
@@ -494,4 +495,20 @@ fn a_table_that_gives_a_member_another_disk_is_refused() {
         stage.adopt(&next);
         [format!("epoch {}", stage.node.table().unwrap().epoch.0)]
     });
+}
+
+#[test]
+fn a_request_that_was_read_before_an_absent_peer_lost_its_link_is_dropped() {
+    for (planted, is_served) in [(Planted::NONE, false), (Planted::one(Mutant::ServeClosedLink), true)] {
+        let mut stage = Stage::with(&table(1, settled(&[1, 2, 3])));
+        stage.node.env.base.options.planted = planted;
+        met(&mut stage, 2, 0);
+        let (life, at) = (Incarnation(5_000_000), Instant(1));
+        let message = PeerRequest::Absent(Absence { node: NodeId(2), life, by: NodeId(3), at, is_bypassed: true });
+        stage.tell(Input::Peer { conn: ConnId(51), from: NodeId(3), request: NO_ROW, message });
+        assert!(std::mem::take(&mut stage.out).contains(&Output::Close(ConnId(50))));
+        let message = PeerRequest::AskTime(at);
+        stage.tell(Input::Peer { conn: ConnId(50), from: NodeId(2), request: NO_ROW, message });
+        assert_eq!(stage.out.iter().any(|output| matches!(output, Output::PeerReply { .. })), is_served);
+    }
 }

@@ -314,12 +314,10 @@ impl Strong {
         }
     }
 
-    /// Refuses the whole transactions that this node coordinates, so that their tasks decide whether to send them
-    /// again.
-    pub(super) fn refuse_own_transactions(&mut self) {
+    /// Refuses the transactions that write without locks, so that their coordinators decide whether to send them again.
+    pub(super) fn refuse_whole_transactions(&mut self) {
         for id in self.jobs.iter().map(|job| job.id).collect::<Vec<_>>() {
             if let Some(Work::Step(call)) = self.jobs.get_mut(id).map(|job| &mut job.work)
-                && call.to.conn.is_none()
                 && writes_whole(&call.step)
             {
                 self.stepped.push(call.refusal(Rejection::Expired));

@@ -199,12 +199,11 @@ impl Transactions {
         true
     }
 
-    /// Gives up the transactions of the ports that have not begun to store their verdicts. The others hold their locks,
-    /// and so can replace no newer write.
-    pub(super) fn stop_writes_of_ports(&mut self, strong: &mut Strong, env: &mut Env) {
+    /// Gives up the tasks that could replace a newer write after a lapse.
+    pub(super) fn stop_writes(&mut self, strong: &mut Strong, env: &mut Env) {
         let mut stopped = Vec::new();
         for Running { task, phase } in self.rows.iter_mut().flatten() {
-            if task.is_undecided_write_of_port() {
+            if task.could_write_late() {
                 phase.fail(Rejection::NoQuorum);
                 stopped.push(phase.row);
             }

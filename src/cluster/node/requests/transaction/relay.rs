@@ -1,5 +1,6 @@
 //! The task that passes a step on to its leader, for a coordinator that cannot reach the leader itself.
 
+use super::phase::writes_whole;
 use super::task::{Next, Replies, Steps, Task, only};
 use crate::env::Env;
 use crate::limits::STEP_MS;
@@ -35,5 +36,9 @@ impl Task for Relay {
             StepReply::Refused(if reason == Rejection::Contended { Rejection::Expired } else { reason })
         };
         Next::Relayed(self.conn, self.request.id, only(replies).unwrap_or_else(refused))
+    }
+
+    fn could_write_late(&self) -> bool {
+        writes_whole(&self.request.step)
     }
 }

@@ -122,7 +122,8 @@ impl Task for Runner {
         Some(self.client.bytes)
     }
 
-    fn is_undecided_write_of_port(&self) -> bool {
+    /// A transaction that has begun to store its verdict holds its locks, and so can replace no newer write.
+    fn could_write_late(&self) -> bool {
         self.client.to.is_port() && self.kind == Kind::Writes && !matches!(self.stage, Stage::Deciding { .. })
     }
 }

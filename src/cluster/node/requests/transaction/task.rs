@@ -29,8 +29,8 @@ pub(super) trait Task: std::fmt::Debug {
         None
     }
 
-    /// Whether the task runs a write of the Redis or HTTP port, and has not sent its verdict yet.
-    fn is_undecided_write_of_port(&self) -> bool {
+    /// Whether the task may still begin a write that a client of a Redis or HTTP port has given up.
+    fn could_write_late(&self) -> bool {
         false
     }
 }
