@@ -6,21 +6,19 @@ use gtstore_ports::limits::{REDIS_SUBSCRIBER_BYTES_HIGH, REDIS_SUBSCRIBER_BYTES_
 use gtstore_ports::redis::session::{ConnAction, Order};
 use gtstore_protocol::types::{ConnId, Instant};
 use gtstore_protocol::wire::local::ChannelEvent;
-use gtstore_protocol::wire::peer::{Audience, Publication};
 use gtstore_values::reply::{Fate, Reply};
 
 const THREE: ConnId = ConnId(3);
 
 #[test]
-fn a_subscription_is_confirmed_once_the_other_nodes_know_it_and_its_messages_wait_behind_that() {
+fn a_subscription_takes_effect_and_is_confirmed_once_the_other_nodes_know_it() {
     let mut stage = Stage::new();
     stage.held_events = Some(Vec::new());
-    assert_eq!(stage.ask(ONE, "SUBSCRIBE a"), "");
-    assert_eq!(stage.ask(TWO, "PUBLISH a 1;PUBLISH b 2;PING"), "");
-    assert_eq!(stage.ask(ONE, "PING"), "");
+    assert_eq!(stage.ask(ONE, "SUBSCRIBE a;SUBSCRIBE c;PING"), "");
+    assert_eq!(stage.ask(TWO, "PUBLISH a 1"), "");
     stage.release_events();
-    assert_eq!(stage.heard(ONE), "*3 $9 subscribe $1 a :1 *3 $7 message $1 a $1 1 *2 $4 pong $0");
-    assert_eq!(stage.heard(TWO), ":1 :0 +PONG");
+    assert_eq!(stage.heard(ONE), "*3 $9 subscribe $1 a :1 *3 $9 subscribe $1 c :2 *2 $4 pong $0");
+    assert_eq!([stage.heard(TWO), stage.ask(TWO, "PUBLISH a 2")], [":0", ":1"]);
 }
 
 #[test]
@@ -40,16 +38,6 @@ fn a_publish_takes_effect_behind_the_commands_before_it_and_not_if_its_multi_fai
     assert_eq!(stage.heard(ONE), "");
     let many = stage.ask(TWO, &format!("MULTI;{}EXEC", "PUBLISH b 1;".repeat(1000)));
     assert!(many.ends_with(&format!("*1000{}", " :0".repeat(1000))), "{many}");
-}
-
-#[test]
-fn a_message_that_awaits_nothing_keeps_its_place() {
-    let mut stage = Stage::new();
-    stage.ask(ONE, "SUBSCRIBE a");
-    let message = Publication { audience: Audience::All, channel: "a".into(), payload: "1".into() };
-    stage.sessions.publish(message).unwrap();
-    stage.ask(TWO, "PUBLISH a 2");
-    assert_eq!(stage.heard(ONE), "*3 $7 message $1 a $1 1 *3 $7 message $1 a $1 2");
 }
 
 #[test]

@@ -233,7 +233,7 @@ fn a_transaction_runs_all_of_its_commands_or_none() {
     }
     assert_eq!(stage.ask(ONE, "MULTI;INCR a;DISCARD;MULTI;EXEC;GET a"), "+OK +QUEUED +OK +OK *0 $1 2");
     stage.send(ONE, "MULTI\nGET a\nSELECT 3\nGET a\nEXEC\n");
-    let Job::Exec { calls, .. } = &stage.jobs[0].1 else { panic!("no transaction") };
+    let Job::Exec(calls, _) = &stage.jobs[0].1 else { panic!("no transaction") };
     assert_eq!([calls[0].database.keyspace(), calls[1].database.keyspace()], ["redis-0", "redis-3"]);
 }
 

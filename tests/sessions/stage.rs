@@ -237,7 +237,8 @@ impl Stage {
     /// Turns, until the sessions wait for something.
     pub fn turns(&mut self) {
         while self.sessions.deadline().is_some_and(|due| due <= self.now.mono) {
-            self.jobs.extend(self.sessions.run(self.now, &self.nodes));
+            let plain = |job| if let Job::Announced(job) = job { *job } else { job };
+            self.jobs.extend(self.sessions.run(self.now, &self.nodes).map(|(id, job)| (id, plain(job))));
             self.obey_orders();
             self.turn_count += 1;
             self.notes.extend(self.sessions.take_wait_notes().unwrap_or_default());
@@ -258,7 +259,8 @@ impl Stage {
     fn obey_orders(&mut self) {
         let orders = self.sessions.take_orders(self.now.mono).into_iter().flatten();
         let events = orders.filter_map(|order| match order {
-            ChannelOrder::Send { ticket, item } => {
+            ChannelOrder::EndBatch(_) => None,
+            ChannelOrder::Send { ticket, item } | ChannelOrder::Queue { ticket, item, .. } => {
                 let origin = Origin { node: NodeId(0), life: Incarnation(0), number: ticket.unwrap_or(0) };
                 Some(ChannelEvent::Item { origin, published: self.now.mono, item })
             }
@@ -349,10 +351,10 @@ impl Stage {
                 Outcome::Reply(Reply::OK)
             }
             Job::Look(..) => Outcome::Reply(Reply::NilArray),
-            Job::Abandon => return,
+            Job::Abandon | Job::Announced(_) => return,
             Job::Script(..) | Job::Failover(..) => Outcome::Reply(Reply::Nil),
             Job::Watch(..) => Outcome::Watched(Vec::new()),
-            Job::Exec { calls, .. } => {
+            Job::Exec(calls, _) => {
                 Outcome::Reply(Reply::Array(calls.iter().map(|it| self.run(&it.call)).collect()))
             }
         };

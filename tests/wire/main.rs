@@ -101,7 +101,7 @@ fn kinds_are_distinct_over_all_families() {
         let known = kinds.entry(sample.kind).or_insert_with(|| sample.variant.clone());
         assert_eq!(*known, sample.variant, "two kinds of message have the ordinal {:#04x}", sample.kind);
     }
-    assert_eq!(kinds.len(), 198, "the kinds have changed: update this count and the golden bytes");
+    assert_eq!(kinds.len(), 199, "the kinds have changed: update this count and the golden bytes");
 }
 
 #[test]

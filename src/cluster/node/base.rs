@@ -1,5 +1,6 @@
 //! The state that every part of the node may use: the time, the options, the table, pending rows, and the outputs.
 
+use super::channels::News;
 use super::disk_wait::{DiskWait, DiskWaits};
 use super::io::{Lane, Output};
 use super::listeners::Listeners;
@@ -17,9 +18,9 @@ use crate::limits::{
 use gtstore_protocol::limits::{PENDING_ROWS_MAX, VALUE_BYTES_MAX};
 use gtstore_protocol::memory::Budget;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::{ConnId, Instant, Key, KeyspaceId, NodeId, Now, RequestId};
+use gtstore_protocol::types::{ConnId, Instant, KeyspaceId, NodeId, Now, RequestId};
 use gtstore_protocol::wire::peer::{PeerReply, PeerRequest, Publication, TimeLeft};
-use gtstore_values::events::{Classes, Event};
+use gtstore_values::events::Classes;
 
 /// The request id of messages that have no entry in the table of pending requests. Their replies are handled by kind.
 pub const NO_ROW: RequestId = RequestId(0);
@@ -56,11 +57,9 @@ pub struct Base {
     pub held_until: Instant,
     /// When a Redis command last got more time because of a slow link.
     pub delayed_at: Instant,
-    /// The classes of keyspace notifications that are enabled. `events` has those that this turn has committed.
+    /// The classes of keyspace notifications that are enabled.
     pub classes: Classes,
-    pub events: Vec<(KeyspaceId, Key, Event)>,
-    /// The id under which `events` have been announced, if they have.
-    pub events_id: Option<u64>,
+    pub news: News,
     /// Whether a proposal with keyspace notifications has failed in this turn. A later term may still choose it.
     pub has_lost_events: bool,
     pub listeners: Listeners,
@@ -98,8 +97,7 @@ impl Base {
             step_memory_bytes: step_memory_bytes(options.budget, 0),
             read_pool: Pool::default(),
             classes: options.classes,
-            events: Vec::new(),
-            events_id: None,
+            news: News::default(),
             has_lost_events: false,
             listeners: Listeners::default(),
             losses: Losses::default(),

@@ -351,6 +351,7 @@ impl Node {
             PeerRequest::Busy { owners, ms } => peers.note_busy(from, &owners, ms, now),
             PeerRequest::Down { nodes, hops } => peers.hear_of_deaths(nodes, hops, base),
             PeerRequest::Gossip { rumors } => self.on_gossip(requester, &rumors),
+            PeerRequest::Announce(wish) => self.channels.on_wish(from, wish, &mut self.env),
             PeerRequest::Post(post) => self.channels.on_post(requester, from, *post, &mut self.env),
             PeerRequest::AskAccess(asking) => self.lend_access(requester, from, asking),
             PeerRequest::Absent(absence) => self.hear_of_absences(&[absence]),
@@ -425,7 +426,9 @@ impl Node {
                 }
             }
             ClusterReply::Posted(receipt) => self.channels.on_receipt(from, receipt, &mut self.env),
-            ClusterReply::Announced(announcement) => self.env.hear_announcement(announcement),
+            ClusterReply::Announced(announcement) => {
+                self.channels.on_announcement(announcement, &mut self.env)
+            }
             ClusterReply::RedisAddr(redis) => {
                 self.env.peers.note_redis_ports(from, RedisPorts { redis, sentinel: None }, Told::RedisPort);
             }
@@ -520,7 +523,7 @@ impl Node {
         self.upkeep.erasures.follow_writes(&mut self.env);
         self.upkeep.backups.end_turn(|| self.requests.strong.is_quiet(), &mut self.env);
         self.feed.end_turn(&mut self.env);
-        self.channels.end_turn(&mut self.env);
+        self.channels.end_turn(&self.requests.strong, &mut self.env);
         let wake = self.deadline();
         let Env { base, replica, traffic, .. } = &mut self.env;
         traffic.freshness.turn_ended(base.now.mono, is_calm, wake);
@@ -610,6 +613,7 @@ fn is_request_traffic(input: &Input) -> bool {
                     | Request::Steps(_)
                     | Request::TimedSteps { .. }
                     | Request::Post(_)
+                    | Request::Announce(_)
                     | Request::Wait(_)
                     | Request::Tend { .. }
                     | Request::Usage { .. }
@@ -623,7 +627,7 @@ fn is_request_traffic(input: &Input) -> bool {
                     | Reply::Stored { .. }
                     | Reply::Confirmed { .. }
                     | Reply::Voted(_)
-                    | Reply::Cluster(ClusterReply::Posted(_))
+                    | Reply::Cluster(ClusterReply::Posted(_) | ClusterReply::Announced(_))
                     | Reply::Cluster(ClusterReply::Woken(_))
                     | Reply::Stepped(_),
                 ..

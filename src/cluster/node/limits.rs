@@ -630,8 +630,8 @@ pub(crate) const CHANNELS_WAIT_MS: u64 = 1000;
 /// Longest wait of a survey, such as that of INFO, for a node that answers probes, in milliseconds. Health checks send
 /// INFO, often with a timeout of a second, and a command may have to wait for two rounds.
 pub(crate) const SURVEY_WAIT_MS: u64 = 400;
-/// Longest wait of a subscriber's reply for the messages of an announced batch, in milliseconds. Their node may have
-/// died, and the subscriber may be a health check.
+/// Longest wait of a message for its place in the order of messages, and of later ones for an announced parcel, in
+/// milliseconds. The leader or the sender may have died, and a subscriber's PING, which waits too, is a health check.
 pub const ANNOUNCED_WAIT_MS: u64 = SURVEY_WAIT_MS;
 /// How long the count of a channel's receivers is kept for the scripts that have asked, in milliseconds. Such a script
 /// may have to wait for a further count.

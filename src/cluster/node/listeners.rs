@@ -26,8 +26,8 @@ pub struct Listeners {
     pub has_any: bool,
     /// Whether a script has found the filters incomplete in this turn.
     pub is_missed: Cell<bool>,
-    /// Set when a script's message may have a receiver, from level 13 on.
-    pub is_heard: Cell<bool>,
+    /// Set when a script publishes, from level 13 on.
+    pub has_published: Cell<bool>,
     /// Set when a question has been answered, so that the jobs which wait run again.
     pub has_news: bool,
     questions: RefCell<Questions>,
@@ -44,6 +44,10 @@ struct Questions {
     counts: BTreeMap<Name, (u64, u32)>,
     /// The answered questions, each with the time until which it is kept.
     answered: VecDeque<(Instant, u64, Name)>,
+    /// The changes of subscriptions that wait for earlier scripts. They are numbered among the questions.
+    changes: VecDeque<u64>,
+    /// The questions below this number were asked before the latest change.
+    outdated: u64,
 }
 
 /// Whether a channel is a shard channel, and its name.
@@ -61,12 +65,15 @@ impl Listeners {
         let is_complete = self.complete_in == Some(epoch);
         self.is_missed.set(self.is_missed.get() || !is_complete);
         let may_be_heard = !is_complete || self.filters.iter().any(|filter| passes(filter, message));
+        self.has_published.set(level >= Level::THIRTEEN);
         if !may_be_heard || level < Level::THIRTEEN {
             return Some(may_be_heard.into());
         }
-        self.is_heard.set(true);
-        let since = if planted.is(Mutant::ReuseReceivers) { 0 } else { since };
         let questions = &mut *self.questions.borrow_mut();
+        if questions.changes.front().is_some_and(|&change| change < since) {
+            return None;
+        }
+        let since = if planted.is(Mutant::ReuseReceivers) { 0 } else { since.max(questions.outdated) };
         let name = (message.audience == Audience::Shard, message.channel.clone());
         if let Some(&(_, count)) = questions.counts.get(&name).filter(|(number, _)| *number >= since) {
             return Some(count);
@@ -84,6 +91,23 @@ impl Listeners {
     /// The number of the next question.
     pub fn next_question(&self) -> u64 {
         self.questions.borrow().next
+    }
+
+    /// Notes that subscriptions are about to change. Later scripts get no count until the change has
+    /// [ended](Self::end_change). Returns its number among the questions.
+    pub fn begin_change(&mut self) -> u64 {
+        let questions = self.questions.get_mut();
+        questions.changes.push_back(questions.next);
+        questions.next += 1;
+        questions.next - 1
+    }
+
+    /// Notes that the oldest change has its place in the order of messages.
+    pub fn end_change(&mut self) {
+        let questions = self.questions.get_mut();
+        questions.changes.pop_front();
+        questions.outdated = questions.next;
+        self.has_news = true;
     }
 
     /// Whether one of these questions is unanswered.

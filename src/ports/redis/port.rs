@@ -9,7 +9,7 @@ use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Table;
 use gtstore_protocol::transport::Unheard;
 use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, Now, Shard};
-use gtstore_protocol::wire::local::{ChannelEvent, LocalRequest};
+use gtstore_protocol::wire::local::LocalRequest;
 use gtstore_values::events::Classes;
 use gtstore_values::lookups::Lookups;
 
@@ -108,13 +108,6 @@ impl Port {
                 return self.runner.take_leased_gets();
             }
         }
-    }
-
-    /// Takes the node's pub/sub events. The replies that have arrived go first, since they need not wait for an
-    /// announcement among those.
-    pub(crate) fn on_channels(&mut self, events: Vec<ChannelEvent>) {
-        self.pass_replies();
-        self.sessions.on_channels(events);
     }
 
     /// Lets the clients go after a lapse of the node, and stops their commands. A mere doubt concerns only HTTP.

@@ -392,7 +392,7 @@ impl Service {
     /// Passes the node's pub/sub events to the Redis sessions.
     pub fn heard(&mut self, events: Vec<ChannelEvent>) {
         if let Some(redis) = &mut self.redis {
-            redis.on_channels(events);
+            redis.sessions.on_channels(events);
         }
     }
 

@@ -141,10 +141,14 @@ macro_rules! with_feature_bugs {
         PublishAfterLapse,
         /// A pipelined command wakes a blocked client before the PUBLISH ahead of it is sent.
         OvertakeMessage,
-        /// A subscriber gets a reply that shows a write before the messages that were sent with that write.
+        /// A node delivers messages as they arrive, and not in the order of their announcements.
         IgnoreAnnouncement,
-        /// A read gets the old value of a key while a batch that changes it, and has messages, is undecided.
-        ReadPastAnnouncement,
+        /// A subscriber's reply is written as soon as it arrives, and not at its place among the messages.
+        AnswerWithoutCue,
+        /// A batch's keyspace notifications all come before its messages.
+        EventsBeforeMessages,
+        /// A client's subscription takes effect between a script's count of receivers and its commit.
+        SubscribePastScript,
         /// A script's PUBLISH answers with a count of receivers that was made before the script came.
         ReuseReceivers,
         /// The reply to a pop counts as written while it is deferred behind that to a PUBLISH.

@@ -1,7 +1,7 @@
 //! Requests from the Redis port and from watches to the node in the same process. They are never encoded.
 
 use super::client::DataRequest;
-use super::peer::{Item, KeyFilter, Poll, Position, Scan, Survey, Tally, WaitNote};
+use super::peer::{Item, KeyFilter, Poll, Position, Scan, Spot, Survey, Tally, WaitNote};
 use crate::ring::{Durability, Placement};
 use crate::types::{ConnId, Incarnation, Instant, Key, KeyspaceId, NodeId, RequestId, Shard};
 use bytes::Bytes;
@@ -103,8 +103,13 @@ pub struct ListedKey {
 /// its completion with one [`ChannelEvent::Done`] that has that ticket.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ChannelOrder {
-    /// Send a published message or a PUBSUB query to every node that it may concern, this one included.
+    /// Send a PUBSUB query or an invalidation to every node that it may concern, this one included.
     Send { ticket: Option<u64>, item: Item },
+    /// The same for a published message or a cue, which waits for its place in the order of messages. That is its
+    /// `spot` if its job has run in an announced batch. Otherwise the leader of `database` gives it the next place.
+    Queue { ticket: Option<u64>, item: Item, spot: Option<Spot>, database: KeyspaceId, is_change: bool },
+    /// All items of this [announced](ChannelEvent::Announced) batch are queued.
+    EndBatch(u64),
     /// Ask the other nodes for their parts of a command that covers all nodes.
     Survey { ticket: u64, question: Survey },
     /// Send this node's new subscription filter to all nodes.
@@ -124,8 +129,8 @@ pub enum ChannelEvent {
     Done { ticket: u64, tallies: Vec<Tally> },
     /// Subscriptions that were made between these times may have missed a message.
     Missed { from: Instant, to: Instant },
-    /// A leader's announcement has arrived at this time. `is_own` says that the batch is this node's.
-    Announced { batch: u64, is_own: bool, at: Instant },
+    /// A leader has announced this node's batch with this seed.
+    Announced(u64),
 }
 
 /// The sender of a pub/sub item, and the item's number in that sender's stream.

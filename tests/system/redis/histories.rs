@@ -33,12 +33,8 @@ fn a_real_redis_has_no_difference() {
 }
 
 #[test(alone)]
-fn three_nodes_have_no_difference_but_in_the_races_of_messages() {
-    /// The differences that `docs/reference/compatibility.md` lists under "The order of messages and writes".
-    const RACES: [&str; 5] =
-        ["publishers", "subscribers", "resubscribing", "reading-subscribers", "events-with-messages"];
+fn three_nodes_have_no_difference() {
     let mut cluster = Cluster::new(3, 3);
     assert_eq!(Client::of(&mut cluster.nodes[0]).ask("SET first use"), "OK");
-    let without = RACES.iter().map(|race| format!("--without={race}"));
-    check(1, without.chain(cluster.nodes.iter_mut().map(addr_of)).collect());
+    check(1, cluster.nodes.iter_mut().map(addr_of).collect());
 }

@@ -2,8 +2,8 @@
 
 use gtstore_protocol::types::{Incarnation, NodeId};
 use gtstore_protocol::wire::peer::{
-    Announcement, Audience, ClusterReply, Interest, Invalidation, Item, Notify, PeerReply, PeerRequest, Post,
-    Publication, Receipt, Survey, Tally, Topic,
+    Announcement, Audience, ClusterReply, Interest, Invalidation, Item, Notify, PeerReply, PeerRequest,
+    Point, Post, Publication, Receipt, Spot, Survey, Tally, Topic, Wish,
 };
 
 pub(super) fn posts() -> Vec<(&'static str, PeerRequest)> {
@@ -36,11 +36,15 @@ pub(super) fn posts() -> Vec<(&'static str, PeerRequest)> {
     let question = Survey { subject: 1, words: vec!["all".into()] };
     let survey = Post { interest: None, items: vec![(7, Item::Survey(question))], ..post.clone() };
     let asked = Publication { audience: Audience::All, channel: "news".into(), payload: "".into() };
-    let items = vec![(7, Item::LostEvents), (8, Item::Sent(9)), (10, Item::Receivers(asked))];
+    let items =
+        vec![(7, Item::LostEvents), (8, Item::Sent(9)), (10, Item::Receivers(asked)), (11, Item::Cue(12))];
     let notices = Post { items, ..survey.clone() };
     let posts = [("", post), ("invalidation", redirected), ("survey", survey), ("notices", notices)];
-    posts.map(|(name, post)| (name, PeerRequest::Post(Box::new(post)))).into()
+    let posts = posts.map(|(name, post)| (name, PeerRequest::Post(Box::new(post))));
+    posts.into_iter().chain([("", PeerRequest::Announce(Wish { last: SPOT, has_change: true }))]).collect()
 }
+
+const SPOT: Spot = Spot { batch: 3, point: Point { run: 4, command: 5, step: 6 } };
 
 pub(super) fn receipts() -> Vec<(&'static str, PeerReply)> {
     let tallies = [
@@ -54,7 +58,7 @@ pub(super) fn receipts() -> Vec<(&'static str, PeerReply)> {
         Receipt { life: Incarnation(7), done: 8, tallies, version: Some(9), withheld_ms_ago: Some(10) };
     let tallies = vec![(3, Tally::Part { node: NodeId(2), reply: "part".into() })];
     let part = Receipt { tallies, ..receipt.clone() };
-    let announced = ClusterReply::Announced(Announcement { sender: NodeId(2), batch: 3 });
+    let announced = ClusterReply::Announced(Announcement { parcel: 1, sender: NodeId(2), last: SPOT });
     vec![
         ("", ClusterReply::Posted(receipt).into()),
         ("part", ClusterReply::Posted(part).into()),

@@ -213,6 +213,7 @@ family!(PeerRequest {
     PushChanges,
     AskAfter,
     Post,
+    Announce,
     AskRedisAddr,
     AskAccess,
     Absent,

@@ -257,6 +257,7 @@ impl World {
             | PeerRequest::Renew { .. }
             | PeerRequest::AskAfter { .. }
             | PeerRequest::Post(_)
+            | PeerRequest::Announce(_)
             | PeerRequest::AskRedisAddr
             | PeerRequest::AskAccess(_)
             | PeerRequest::Absent(_)

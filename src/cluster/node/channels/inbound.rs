@@ -3,7 +3,6 @@
 use super::outbound::{ms_before, ms_since};
 use crate::base::{Base, Requester};
 use crate::filter::passes;
-use crate::io::Output;
 use gtstore_protocol::limits::channels::WINDOW_BYTES;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Incarnation, Instant, NodeId};
@@ -49,14 +48,14 @@ impl Inbound {
     }
 
     /// Handles a batch of pub/sub items from a peer. `filter` describes this node's subscriptions, and `withheld_at` is
-    /// when this node last left out a message for that peer.
+    /// when this node last left out a message for that peer. Returns what is new.
     pub(super) fn on_post(
         &mut self,
         (node, post): (NodeId, Post),
         filter: &[u8],
         withheld_at: Option<Instant>,
-        base: &mut Base,
-    ) {
+        base: &Base,
+    ) -> Vec<ChannelEvent> {
         let now = base.now.mono;
         (self.starts, self.owes_receipt) = (self.starts.max(post.starts), true);
         if post.interest.as_ref().map(|it| it.version) > self.version() {
@@ -79,12 +78,12 @@ impl Inbound {
             }
             self.next += u64::from(number == self.next);
             if is_for(filter, &item) {
-                self.open.push_back(number);
+                self.open.extend((!matches!(item, Item::Sent(_))).then_some(number));
                 let origin = Origin { node, life: self.life, number };
                 events.push(ChannelEvent::Item { origin, published: ms_before(now, age_ms), item });
             }
         }
-        base.out.extend((!events.is_empty()).then_some(Output::Channels(events)));
+        events
     }
 
     /// Records the Redis port's answer to the oldest unanswered item. Returns whether the acknowledgement for the
@@ -127,6 +126,6 @@ pub(super) fn is_for(filter: &[u8], item: &Item) -> bool {
     match item {
         Item::Message(message) | Item::Receivers(message) => passes(filter, message),
         Item::Names { .. } | Item::Counts { .. } | Item::LostEvents => !filter.is_empty(),
-        Item::Survey(_) | Item::Invalidation(_) | Item::Sent(_) => true,
+        Item::Survey(_) | Item::Invalidation(_) | Item::Sent(_) | Item::Cue(_) => true,
     }
 }

@@ -3,31 +3,39 @@
 //! surveys. It sends nothing until one of the two is used.
 //!
 //! ```text
-//! port --order--> outbound --Post--> inbound --event--> port        at each node whose filter passes the message
-//!      <--event-- waits <--Receipt--         <--tally--
+//! port --order--> parcels --> outbound --Post--> inbound --> arrivals --event--> port
+//!      <--event-------------- waits <--Receipt--         <--tally---------------
 //! ```
 //! | file | owns |
 //! |---|---|
 //! | `outbound`, `inbound` | the two ends of a stream |
-//! | `announcements` | a leader's notice that messages are about to follow a batch |
+//! | `announcements` | the order that a leader gives to messages |
+//! | `parcels`, `arrivals` | sending and delivering them in that order |
 //! | `link` | all that is kept for one node |
 //! | `notices` | keyspace notifications, their setting, and their loss |
 //! | `waits` | the port's orders that wait for nodes |
 
 mod announcements;
+mod arrivals;
 mod inbound;
 mod link;
 mod notices;
 mod outbound;
+mod parcels;
 mod waits;
+
+pub(crate) use announcements::News;
 
 use super::base::{Base, Requester};
 use super::env::Env;
 use super::io::{Lane, Output};
 use crate::limits::{CHANNELS_AWAITED_LOOK_MS, CHANNELS_IDLE_LOOK_MS, CHANNELS_KEPT_MS};
+use announcements::Waiting;
+use arrivals::Arrivals;
 use bytes::Bytes;
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Level;
-use gtstore_protocol::types::{Epoch, Health, Incarnation, Instant, NodeId};
+use gtstore_protocol::types::{Epoch, Health, Incarnation, Instant, KeyspaceId, NodeId};
 use gtstore_protocol::wire::codec::SHARED_BYTES_MIN;
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, Origin};
 use gtstore_protocol::wire::peer::{
@@ -35,7 +43,8 @@ use gtstore_protocol::wire::peer::{
 };
 use inbound::{Inbound, is_for};
 use link::Link;
-use std::collections::BTreeMap;
+use parcels::{Entry, Parcels};
+use std::collections::{BTreeMap, VecDeque};
 use waits::{Wait, Waits};
 
 /// The key of this node itself in `links`. Its own messages take the same way as all others, without the network.
@@ -53,6 +62,10 @@ pub(super) struct Channels {
     links: BTreeMap<NodeId, Link>,
     epoch: Option<Epoch>,
     waits: Waits,
+    parcels: Parcels,
+    arrivals: Arrivals,
+    /// The nodes' wishes for announcements that wait here.
+    wishes: VecDeque<Waiting>,
     /// When a message was last published here.
     published_at: Option<Instant>,
     /// Since when this node has subscribers, and is out of reach of a node that may publish.
@@ -71,6 +84,9 @@ impl Channels {
             links,
             epoch,
             waits,
+            parcels: Parcels::default(),
+            arrivals: Arrivals::default(),
+            wishes: VecDeque::new(),
             published_at,
             unreached_since,
             look_at,
@@ -80,8 +96,16 @@ impl Channels {
 
     pub(super) fn on_orders(&mut self, orders: Vec<ChannelOrder>, env: &mut Env) {
         self.follow_table(env);
+        self.take_news(env);
         for order in orders {
             match order {
+                ChannelOrder::Queue { ticket, item, spot, database, is_change } => {
+                    match spot.filter(|&spot| self.parcels.is_open(spot)) {
+                        Some(spot) => self.parcels.add(spot, (ticket, item)),
+                        None => self.queue_lone(database, (ticket, item), is_change, env),
+                    }
+                }
+                ChannelOrder::EndBatch(batch) => self.parcels.end(batch),
                 ChannelOrder::Send { ticket, item } => self.send(ticket, item, env),
                 ChannelOrder::Survey { ticket, question } => self.survey(ticket, &question, env),
                 ChannelOrder::Listen { ticket, filter } => {
@@ -98,6 +122,7 @@ impl Channels {
                 }
             }
         }
+        self.send_wishes(env);
         self.flush(env);
     }
 
@@ -107,7 +132,8 @@ impl Channels {
         self.follow_table(env);
         post.interest.iter().for_each(|interest| self.adopt(interest.notify, env));
         if let Some(link) = self.links.get_mut(&from).filter(|_| from != HERE) {
-            take_post(link, (from, post), Some(requester), &self.interest.filter, &mut env.base);
+            let events = take_post(link, (from, post), Some(requester), &self.interest.filter, &env.base);
+            self.arrivals.add(from, events, gets_announcements(env), env.now());
             self.flush(env);
         }
     }
@@ -139,6 +165,11 @@ impl Channels {
             }
             link.outbound.tick(now, hears(node, env) && !env.is_sending_to(node));
         }
+        while let Some(last) = self.parcels.take_overdue(now) {
+            log::debug!("no leader has announced this node's messages in time");
+            env.announce(env.me(), last);
+        }
+        self.arrivals.tick(now);
         self.notice_missed_messages(env);
         self.notice_failed_peers(env);
         self.flush(env);
@@ -147,6 +178,11 @@ impl Channels {
     /// Sends all items and acknowledgements that can be sent, and reports finished operations to the Redis port.
     pub(super) fn flush(&mut self, env: &mut Env) {
         let (now, stream, mut is_busy) = (env.now(), (self.life, env.replica.identity.starts), false);
+        self.take_news(env);
+        while let Some((parcel, entries)) = self.parcels.take_next(now) {
+            entries.into_iter().for_each(|(ticket, item)| self.send(ticket, item, env));
+            self.send(None, Item::Sent(parcel), env);
+        }
         for (&node, link) in &mut self.links {
             // A node that has never had a subscriber sends its empty subscription filter only to nodes that send it
             // messages.
@@ -157,7 +193,8 @@ impl Channels {
                 let post = is_linked.then(|| link.outbound.post(now, stream, interest, is_heard)).flatten();
                 match post {
                     Some(post) if node == HERE => {
-                        take_post(link, (node, post), None, &self.interest.filter, &mut env.base);
+                        let events = take_post(link, (node, post), None, &self.interest.filter, &env.base);
+                        self.arrivals.add(node, events, gets_announcements(env), now);
                     }
                     Some(post) => env.base.notify(node, Lane::Foreground, PeerRequest::Post(Box::new(post))),
                     None => {}
@@ -173,6 +210,7 @@ impl Channels {
             link.give_up(now, is_heard, &mut self.waits);
             is_busy |= !link.outbound.is_idle(interest);
         }
+        self.arrivals.release(now, |sender| hears(sender, env), &mut self.waits.events);
         env.base.listeners.has_any = !self.interest.filter.is_empty()
             || self.links.values().filter_map(Link::filter).any(|filter| !filter.is_empty());
         if self.keeps_listeners {
@@ -188,17 +226,17 @@ impl Channels {
             ChannelEvent::Done { .. }
             | ChannelEvent::Item { .. }
             | ChannelEvent::Missed { .. }
-            | ChannelEvent::Announced { .. } => true,
+            | ChannelEvent::Announced(_) => true,
         });
         if !self.waits.events.is_empty() {
             env.base.out.push(Output::Channels(std::mem::take(&mut self.waits.events)));
         }
-        if is_busy || !self.interest.filter.is_empty() {
-            let at = now.after_ms(if self.waits.is_empty() {
-                CHANNELS_IDLE_LOOK_MS
-            } else {
-                CHANNELS_AWAITED_LOOK_MS
-            });
+        let is_awaited = !(self.waits.is_empty()
+            && self.parcels.is_idle()
+            && self.arrivals.is_idle()
+            && self.wishes.is_empty());
+        if is_busy || is_awaited || !self.interest.filter.is_empty() {
+            let at = now.after_ms(if is_awaited { CHANNELS_AWAITED_LOOK_MS } else { CHANNELS_IDLE_LOOK_MS });
             self.look_at = Some(self.look_at.map_or(at, |planned| planned.min(at)));
         }
     }
@@ -224,8 +262,9 @@ impl Channels {
         let questions = env.base.listeners.take_unsent();
         if !questions.is_empty() {
             self.follow_table(env);
+            let spot = env.announce_own();
             for (number, message) in questions {
-                self.send(Some(number | QUESTION), Item::Receivers(message), env);
+                self.parcels.add(spot, (Some(number | QUESTION), Item::Receivers(message)));
             }
             self.flush(env);
         }
@@ -239,13 +278,34 @@ impl Channels {
         base.listeners.complete_in = self.epoch.filter(|_| peers.clone().all(|filter| filter.is_some()));
     }
 
-    /// Queues an item for the nodes that it may concern.
+    /// Queues an item that is of no announced batch. A message that nobody can hear needs no place in the order.
+    fn queue_lone(&mut self, database: KeyspaceId, (ticket, item): Entry, is_change: bool, env: &mut Env) {
+        let is_heard = |(&node, link): (&NodeId, &Link)| {
+            if node == HERE { is_for(&self.interest.filter, &item) } else { link.wants(&item) }
+        };
+        if env.base.view.level() < Level::THIRTEEN
+            || (self.parcels.is_idle() && !self.links.iter().any(is_heard))
+        {
+            return self.send(ticket, item, env);
+        }
+        let last = self.parcels.add_lone(database, (ticket, item), is_change);
+        // A script's client does not wait for its messages. Those of its next batch must not overtake them.
+        if ticket.is_none() {
+            env.announce(env.me(), last);
+        }
+    }
+
+    /// Puts an item into the streams to the nodes that it may concern.
     fn send(&mut self, ticket: Option<u64>, mut item: Item, env: &Env) {
         let (now, mut nodes) = (env.now(), 0);
         let is_message = matches!(item, Item::Message(_) | Item::LostEvents);
         self.published_at = is_message.then_some(now).or(self.published_at);
         let only = if let Item::Invalidation(it) = &item { Some(it.node) } else { None };
-        let is_meant = |node| only.is_none_or(|only| node != HERE && (only == node || only == NodeId(0)));
+        let is_cue = matches!(item, Item::Cue(_));
+        let is_meant = |node| match only {
+            Some(only) => node != HERE && (only == node || only == NodeId(0)),
+            None => node == HERE || !is_cue,
+        };
         for (&node, link) in self.links.iter_mut().filter(|(node, _)| is_meant(**node)) {
             if !(if node == HERE { is_for(&self.interest.filter, &item) } else { link.wants(&item) }) {
                 link.withheld_at = is_message.then_some(now).or(link.withheld_at);
@@ -334,6 +394,16 @@ fn reached(env: &Env) -> usize {
     1 + env.peers.all().filter(|&peer| env.reaches(peer)).count()
 }
 
+/// Whether every leader's announcements reach this node. Otherwise messages would wait for them in vain.
+fn gets_announcements(env: &Env) -> bool {
+    let is_out_of_reach = |peer| {
+        env.peers.health(peer) == Health::CutOff || (env.peers.is_distant(peer) && !env.peers.is_linked(peer))
+    };
+    env.base.view.level() >= Level::THIRTEEN
+        && !env.peers.all().any(is_out_of_reach)
+        && !env.is_planted(Mutant::IgnoreAnnouncement)
+}
+
 fn hears(node: NodeId, env: &Env) -> bool {
     node == HERE || env.hears(node)
 }
@@ -345,16 +415,17 @@ fn take_post(
     (from, post): (NodeId, Post),
     requester: Option<Requester>,
     filter: &[u8],
-    base: &mut Base,
-) {
+    base: &Base,
+) -> Vec<ChannelEvent> {
     if link.inbound.take_if(|known| known.life != post.life && known.starts <= post.starts).is_some() {
         link.outbound.start_over();
     }
     let inbound = link.inbound.get_or_insert_with(|| Inbound::new(post.life));
-    if inbound.life == post.life {
-        inbound.requester = requester;
-        inbound.on_post((from, post), filter, link.withheld_at, base);
+    if inbound.life != post.life {
+        return Vec::new();
     }
+    inbound.requester = requester;
+    inbound.on_post((from, post), filter, link.withheld_at, base)
 }
 
 /// Copies a short message out of its receive buffer. As a slice it would keep the whole buffer alive while it waits.

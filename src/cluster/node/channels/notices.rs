@@ -3,6 +3,7 @@
 
 use super::{Channels, HERE, reached};
 use crate::env::Env;
+use crate::requests::Strong;
 use bytes::Bytes;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Level;
@@ -39,12 +40,15 @@ impl Channels {
         self.interest.notify
     }
 
-    /// Publishes the keyspace notifications for the writes that this turn has committed. Also asks the peers for what
-    /// the PUBLISH of a script has lacked in this turn: their subscription filters, and their receivers.
+    /// Sends what this turn has announced and committed. Also asks the peers for what the PUBLISH of a script has
+    /// lacked in this turn: their subscription filters, and their receivers.
     #[inline]
-    pub(crate) fn end_turn(&mut self, env: &mut Env) {
-        if !env.base.events.is_empty() {
-            self.publish_events(env);
+    pub(crate) fn end_turn(&mut self, strong: &Strong, env: &mut Env) {
+        // A question must come before the changes of subscriptions that have waited for its script.
+        self.ask_receivers(env);
+        if self.grant_wishes(strong, env) || !env.base.news.is_empty() {
+            self.follow_table(env);
+            self.flush(env);
         }
         if std::mem::take(&mut env.base.has_lost_events) && env.base.view.level() >= Level::THIRTEEN {
             self.follow_table(env);
@@ -54,7 +58,6 @@ impl Channels {
         if env.base.listeners.is_missed.take() {
             self.gather_listeners(env);
         }
-        self.ask_receivers(env);
     }
 
     /// Looks for peers that have gone down or restarted since the last look. Any of them may have led some keys, and
@@ -83,10 +86,9 @@ impl Channels {
         }
     }
 
-    fn publish_events(&mut self, env: &mut Env) {
-        self.follow_table(env);
+    pub(super) fn publish_events(&mut self, env: &mut Env) {
         let classes = env.base.classes;
-        for (keyspace, key, event) in std::mem::take(&mut env.base.events) {
+        for (parcel, keyspace, key, event) in std::mem::take(&mut env.base.news.events) {
             let keyspace = env.table().and_then(|table| table.keyspaces.get(&keyspace));
             // Skip a deleted keyspace: its name is empty, which the access check would take for `default`.
             let keyspace = keyspace.filter(|it| !it.is_draining());
@@ -107,14 +109,13 @@ impl Channels {
                         channel: [kind, database, b"__:", name].concat().into(),
                         payload: Bytes::copy_from_slice(payload),
                     };
-                    self.send(None, Item::Message(message), env);
+                    match parcel {
+                        Some(spot) => self.parcels.add(spot, (None, Item::Message(message))),
+                        None => self.send(None, Item::Message(message), env),
+                    }
                 }
             }
         }
-        if let Some(id) = env.base.events_id.take() {
-            self.send(None, Item::Sent(id), env);
-        }
-        self.flush(env);
     }
 }
 

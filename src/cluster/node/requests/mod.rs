@@ -58,7 +58,8 @@ use read::Read;
 use request::{NotBegun, Request, Step};
 use scan::{Gather, Lister};
 use std::collections::{BTreeMap, BTreeSet};
-use strong::{StepRequester, Strong};
+use strong::StepRequester;
+pub(crate) use strong::Strong;
 use transaction::{Transactions, writes_whole};
 use write::{Member, Mirrored, Write};
 

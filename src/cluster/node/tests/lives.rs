@@ -1,8 +1,8 @@
 //! Tests of how nodes detect that a peer's data directory was restored from a snapshot, and how that peer catches up.
 
 use super::*;
-use gtstore_protocol::wire::peer::Absence;
 use gtstore_protocol::ring::{Level, Managers};
+use gtstore_protocol::wire::peer::Absence;
 use gtstore_protocol::wire::peer::Heartbeat;
 
 /// Gives node 1 a heartbeat which says that the log of `node` is durable up to `until` in its first incarnation.
@@ -504,7 +504,8 @@ fn a_request_that_was_read_before_an_absent_peer_lost_its_link_is_dropped() {
         stage.node.env.base.options.planted = planted;
         met(&mut stage, 2, 0);
         let (life, at) = (Incarnation(5_000_000), Instant(1));
-        let message = PeerRequest::Absent(Absence { node: NodeId(2), life, by: NodeId(3), at, is_bypassed: true });
+        let message =
+            PeerRequest::Absent(Absence { node: NodeId(2), life, by: NodeId(3), at, is_bypassed: true });
         stage.tell(Input::Peer { conn: ConnId(51), from: NodeId(3), request: NO_ROW, message });
         assert!(std::mem::take(&mut stage.out).contains(&Output::Close(ConnId(50))));
         let message = PeerRequest::AskTime(at);

@@ -286,7 +286,12 @@ mod tests {
         for (line, expires) in [("MSETEX 1 k keepttl EX 9", true), ("MSETEX 1 k v KEEPTTL", false)] {
             Call::parse(line.split(' ').map(Bytes::from).collect()).unwrap().run(&mut view);
             assert_eq!(
-                page_cache.journal().unwrap().take().contains(&("k".into(), Event::EXPIRE)),
+                page_cache
+                    .journal()
+                    .unwrap()
+                    .take()
+                    .iter()
+                    .any(|it| it.key == "k" && it.event == Event::EXPIRE),
                 expires,
                 "{line}"
             );

@@ -16,7 +16,7 @@ mod journal;
 
 pub use classes::Classes;
 pub(super) use derive::Before;
-pub use journal::Journal;
+pub use journal::{Journal, KeyEvent};
 
 use super::kind::Kind;
 use gtstore_protocol::wire::layout::structs;

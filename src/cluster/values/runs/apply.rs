@@ -15,7 +15,7 @@ use crate::commands::{
     KEYSPACE_FULL, Kind, Lack, Listings, Stored, TOO_MANY_PAGES, TOO_MUCH_WRITTEN, View, add_integers,
     integer, is_over_budget, reply_too_large,
 };
-use crate::events::Event;
+use crate::events::{Event, Journal};
 use crate::footprint::TOO_MUCH_MEMORY;
 use crate::limits::{
     REDIS_BATCH_REPLY_BYTES_MAX, REDIS_BATCH_RUNS_MAX, REDIS_RUNS_BYTES, REDIS_RUNS_CHANGED_BYTES_MAX,
@@ -34,6 +34,7 @@ use bytes::BytesMut;
 use gtstore_protocol::limits::REDIS_BATCH_STEPS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::peer::Point;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::mem::take;
@@ -161,8 +162,8 @@ impl Batch {
             served: Vec::new(),
         };
         let mut start = 0;
-        for &end in &self.run_ends {
-            state.run(&self.steps[start..end]);
+        for (run, &end) in (0..).zip(&self.run_ends) {
+            state.run(run, &self.steps[start..end]);
             start = end;
         }
         state.finish()
@@ -170,9 +171,13 @@ impl Batch {
 }
 
 impl<'a> State<'a> {
-    fn run(&mut self, steps: &[Step]) {
+    fn run(&mut self, run: u32, steps: &[Step]) {
+        let journal = self.page_cache.and_then(PageCache::journal);
         let mut steps = steps.iter();
-        let ended = steps.try_for_each(|step| self.step(step).map(|()| self.replies.add(step.writes)));
+        let ended = steps.by_ref().enumerate().try_for_each(|(command, step)| {
+            journal.into_iter().for_each(|journal| journal.go_to(Point::of(run, command)));
+            self.step(step).map(|()| self.replies.add(step.writes))
+        });
         if self.setting.planted.is(Mutant::RunPastUnusableKey) && ended == Err(Stop::Barred) {
             steps.filter(|step| matches!(step.what, What::Quick(Verb::Set))).for_each(|step| {
                 let _ = self.step(step);
@@ -502,6 +507,7 @@ impl<'a> State<'a> {
         let writes = self.setting.writes;
         let refusal = calls.iter().enumerate().find_map(|(index, call)| {
             let (began, reply) = (is_multi.then(|| self.now()).flatten(), call.run(&mut view));
+            view.journal().into_iter().for_each(Journal::end_step);
             let answered = self.answer(&reply).map_err(|_| TOO_LARGE);
             if let Some((stopwatch, began)) = self.batch.stopwatch.as_ref().zip(began) {
                 stopwatch.end_member(began, index, call);

@@ -1,7 +1,7 @@
 //! Buffers a connection's pipelined commands at the node that received them. They are encoded once, cut into *runs* of
 //! consecutive commands whose keys have one leader, and copied into batches for that leader.
 
-use super::{HAS_MESSAGES, IS_LONG, KeyAccess, SHOWS_SCRIPTS, Verb, is_plain_key};
+use super::{IS_ANNOUNCED, IS_LONG, KeyAccess, SHOWS_SCRIPTS, Verb, is_plain_key};
 use crate::call::{Access, Call};
 use crate::commands::Listings;
 use crate::limits::{
@@ -38,8 +38,9 @@ pub struct Commands {
     run_max: Option<usize>,
     /// Whether the only command gets a batch of its own, and a [long step](crate::step). It needs level 13.
     pub is_long: bool,
-    /// Whether the client has sent a PUBLISH among the commands, which its node sends once they have run.
-    pub has_messages: bool,
+    /// Whether the commands need a place in the order of messages: a PUBLISH is among them, or their client is
+    /// subscribed.
+    pub is_announced: bool,
 }
 
 /// One command, or one MULTI.
@@ -94,7 +95,7 @@ pub struct Draft {
     /// Whether the leader is to report the commands that the batch's scripts call. It needs level 12.
     pub shows_scripts: bool,
     /// Whether the leader is to announce the batch. It needs level 13.
-    pub has_messages: bool,
+    pub is_announced: bool,
 }
 
 impl Commands {
@@ -255,7 +256,7 @@ impl Commands {
         self.entries.clear();
         self.texts.clear();
         (self.first, self.in_order_until, self.run_max) = (0, 0, None);
-        (self.has_messages, self.is_long) = (false, false);
+        (self.is_announced, self.is_long) = (false, false);
     }
 
     /// The number of commands that are not done.
@@ -514,7 +515,7 @@ impl Draft {
         self.bytes.extend_from_slice(&commands.bytes[commands.start().0..][..run.bytes]);
         (self.runs, self.keys, self.is_long) = (self.runs + 1, self.keys + run.keys, run.is_long);
         (self.writes, self.grows) = (self.writes || run.writes, self.grows || run.grows);
-        self.has_messages |= commands.has_messages;
+        self.is_announced |= commands.is_announced;
     }
 
     /// Finishes the batch. `seed` is random, and decides what SPOP and the like choose.
@@ -523,7 +524,7 @@ impl Draft {
         if let Some(head) = self.bytes.first_chunk_mut::<HEAD_BYTES>() {
             head[..8].copy_from_slice(&seed.to_le_bytes());
             let flags = (u32::from(self.shows_scripts) * SHOWS_SCRIPTS)
-                | (u32::from(self.has_messages) * HAS_MESSAGES)
+                | (u32::from(self.is_announced) * IS_ANNOUNCED)
                 | (u32::from(self.is_long) * IS_LONG);
             head[8..].copy_from_slice(&(u32::from_le_bytes(length(self.keys)) | flags).to_le_bytes());
         }

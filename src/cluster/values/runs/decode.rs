@@ -3,7 +3,7 @@
 use super::list::PageWanted;
 use super::pop::Pop;
 use super::progress::Collector;
-use super::{HAS_MESSAGES, IS_LONG, SHOWS_SCRIPTS, Verb, is_plain_key};
+use super::{IS_ANNOUNCED, IS_LONG, SHOWS_SCRIPTS, Verb, is_plain_key};
 use crate::call::{Access, Call};
 use crate::limits::{LONG_BATCH_KEYS_MAX, REDIS_BATCH_RUNS_MAX};
 use crate::reply::Reply;
@@ -47,7 +47,7 @@ pub struct Batch {
     /// Whether the batch runs as a long step from the start.
     pub is_long: bool,
     shows_scripts: bool,
-    has_messages: bool,
+    is_announced: bool,
     needs_time: bool,
     reaches: bool,
     pops: bool,
@@ -139,10 +139,10 @@ struct Decoder<'a> {
 }
 
 impl Batch {
-    /// Whether the sender will publish messages that were among the batch's commands.
+    /// Whether the sender has asked for the batch's place in the order of messages.
     #[must_use]
-    pub fn has_messages(&self) -> bool {
-        self.has_messages
+    pub fn is_announced(&self) -> bool {
+        self.is_announced
     }
 
     /// The random number that the sender has drawn for the batch.
@@ -159,7 +159,7 @@ impl Batch {
         let (seed, head) = (cursor.u64().ok()?, cursor.u32().ok()?);
         let is_long = head & IS_LONG != 0;
         let keys_max = if is_long { LONG_BATCH_KEYS_MAX } else { REDIS_TRANSACTION_KEYS_MAX };
-        let named = Some((head & !(SHOWS_SCRIPTS | HAS_MESSAGES | IS_LONG)) as usize)
+        let named = Some((head & !(SHOWS_SCRIPTS | IS_ANNOUNCED | IS_LONG)) as usize)
             .filter(|&named| named <= keys_max && 5 * named <= cursor.left())?;
         let batch = Self {
             bytes: bytes.clone(),
@@ -176,7 +176,7 @@ impl Batch {
             stopwatch: None,
             is_long,
             shows_scripts: head & SHOWS_SCRIPTS != 0,
-            has_messages: head & HAS_MESSAGES != 0,
+            is_announced: head & IS_ANNOUNCED != 0,
             needs_time: false,
             reaches: false,
             pops: false,

@@ -8,7 +8,7 @@
 //! command | verb u8 | count u32 | (length u32 | word) ... |       a MULTI counts the guards and calls that follow it
 //! ```
 //! The highest bit of `keys named` asks for the commands that the batch's scripts call, for MONITOR. It needs level 12.
-//! The next bit says that the sender will publish messages between the batch's commands. It needs level 13.
+//! The next bit asks for the batch's place in the order of messages. It needs level 13.
 //! So does the third, which asks for a long step from the start.
 //!
 //! | file | owns |
@@ -63,7 +63,7 @@ const ADDRESS_MARK: &[u8] = b"-r{";
 /// The bit in a batch's count of keys that asks for the commands that its scripts call.
 const SHOWS_SCRIPTS: u32 = 1 << 31;
 /// The bit in a batch's count of keys that asks the leader to announce the batch.
-const HAS_MESSAGES: u32 = 1 << 30;
+const IS_ANNOUNCED: u32 = 1 << 30;
 /// The bit in a batch's count of keys that asks for a long step.
 const IS_LONG: u32 = 1 << 29;
 

@@ -4,6 +4,7 @@ use super::Grants;
 use super::convert::{Protocol, to_lua, to_word};
 use crate::call::{Access, Call};
 use crate::commands::{View, integer, wait};
+use crate::events::Journal;
 use crate::limits::{REDIS_SCRIPT_CALL_BYTES_MAX, REDIS_SCRIPT_PUBLISHED_BYTES_MAX, REDIS_SCRIPT_STEPS_MAX};
 use crate::pages::PageCache;
 use crate::reply::Reply;
@@ -221,6 +222,7 @@ impl<'b, 'v> Bridge<'b, 'v> {
             )));
         }
         self.published.push(message);
+        self.view.journal().into_iter().for_each(Journal::end_step);
         let audience = if topic == Topic::ShardChannel { Audience::Shard } else { Audience::All };
         let message = Publication { audience, channel: channel.clone(), payload: payload.clone() };
         Ok(Reply::Integer(self.view.surroundings().map_or(0, |it| it.receivers(&message)).into()))

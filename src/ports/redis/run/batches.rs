@@ -26,6 +26,7 @@ use gtstore_protocol::ring::{Level, sector_of_slot};
 use gtstore_protocol::splitmix::SplitMix;
 use gtstore_protocol::types::{Instant, KeyspaceId, SectorId};
 use gtstore_protocol::wire::client::{DataResult, KeyResult, Rejection};
+use gtstore_protocol::wire::peer::{Point, Spot};
 use gtstore_values::TOO_MUCH_MEMORY;
 use gtstore_values::call::Call;
 use gtstore_values::limits::UNCOUNTED_REPLY_BYTES;
@@ -81,6 +82,8 @@ pub(super) struct EndedRun {
     /// The replies to the first commands; `None` if the first command cannot be batched, and needs a task of its own.
     pub(super) replies: Option<Replies>,
     pub(super) spent: Spent,
+    /// Where the run has begun in its batch.
+    pub(super) spot: Option<Spot>,
 }
 
 /// The leading commands that can go to one leader together, and the route of the batch that they may join.
@@ -162,7 +165,7 @@ impl Batches {
     /// Takes the leader's answer to a batch. If that has no times, each connection's commands share the time until the
     /// answer, so that a slow command is still logged.
     pub(super) fn answer(&mut self, now: Instant, batch_id: usize, result: &DataResult) {
-        let SentBatch { route, mut runs, lone_us, sent_at, .. } = self.take_sent(batch_id);
+        let SentBatch { route, seed, mut runs, lone_us, sent_at } = self.take_sent(batch_id);
         let waited_us = sent_at.map_or(0, |at| now.micros_since(at));
         if let Some(BatchedRun { mut submission, .. }) = runs.pop_if(|_| lone_us.is_some()) {
             let Some(reply) = lone::reply(result) else {
@@ -171,7 +174,7 @@ impl Batches {
             };
             let set_us = lone_us.filter(|_| matches!(KeyResult::of(result), KeyResult::Stored));
             let spent = Spent::of_us(lone::ran_us(result).or(set_us).unwrap_or(waited_us));
-            return self.end_timed(submission, Replies::Same(1, reply), spent);
+            return self.end_timed(submission, Replies::Same(1, reply), spent, None);
         }
         let KeyResult::Redis(replies) = KeyResult::of(result) else { return self.fail(runs, &UNEXPECTED) };
         let (mut encoded, count) = (replies.encoded(), runs.len());
@@ -181,11 +184,12 @@ impl Batches {
             return self.fail(runs, &REPLY_LOST);
         };
         let mut left_out = Vec::new();
-        for (
-            (BatchedRun { mut submission, count: sent }, Progress { count, mut replies, is_barred }),
-            spent,
-        ) in runs.into_iter().zip(progress).zip(timings.by_run())
+        for (run, ((batched, progress), spent)) in
+            (0..).zip(runs.into_iter().zip(progress).zip(timings.by_run()))
         {
+            let BatchedRun { mut submission, count: sent } = batched;
+            let Progress { count, mut replies, is_barred } = progress;
+            let spot = Some(Spot { batch: seed, point: Point::of(run, 0) });
             let spent = if is_timed { spent } else { Spent::of_us(waited_us / count.max(1) as u64) };
             submission.commands.note_progress(count, sent);
             if is_barred {
@@ -202,10 +206,17 @@ impl Batches {
                 && !route.writes
                 && decoding_bytes(&replies) > self.memory_bytes;
             match count {
-                1 if is_too_large => self.end_timed(submission, Replies::Same(1, TOO_MUCH_MEMORY), spent),
+                1 if is_too_large => {
+                    self.end_timed(submission, Replies::Same(1, TOO_MUCH_MEMORY), spent, spot)
+                }
                 // Only the last reply can be so large. Its command is sent again, as the first.
                 2.. if is_too_large => {
-                    self.end_timed(submission, Replies::Encoded(count.min(sent + 1) - 1, replies), spent);
+                    self.end_timed(
+                        submission,
+                        Replies::Encoded(count.min(sent + 1) - 1, replies),
+                        spent,
+                        spot,
+                    );
                 }
                 // The leader does not know the command's script, so it is sent again with its text.
                 0 if !is_barred && !replies.is_empty() => match submission.commands.spell_out() {
@@ -217,7 +228,7 @@ impl Batches {
                 }
                 0 if is_barred => self.end(submission, None),
                 0 => left_out.push(submission),
-                _ => self.end_timed(submission, Replies::Encoded(count.min(sent), replies), spent),
+                _ => self.end_timed(submission, Replies::Encoded(count.min(sent), replies), spent, spot),
             }
         }
         // The leader reads all keys of a batch, even for commands that it then leaves out. So those are sent again in
@@ -369,11 +380,11 @@ impl Batches {
     }
 
     fn end(&mut self, submission: Submission, replies: Option<Replies>) {
-        self.ended.push(EndedRun { submission, replies, spent: Spent::default() });
+        self.ended.push(EndedRun { submission, replies, spent: Spent::default(), spot: None });
     }
 
-    fn end_timed(&mut self, submission: Submission, replies: Replies, spent: Spent) {
-        self.ended.push(EndedRun { submission, replies: Some(replies), spent });
+    fn end_timed(&mut self, submission: Submission, replies: Replies, spent: Spent, spot: Option<Spot>) {
+        self.ended.push(EndedRun { submission, replies: Some(replies), spent, spot });
     }
 }
 
@@ -391,9 +402,9 @@ impl Queue {
         let (batch_id, local, seed) = (in_flight.vacant_key(), cx.local, cx.random.draw());
         let (mut draft, is_alone) = (std::mem::take(&mut self.draft), *count == 1 && others.is_empty());
         draft.shows_scripts = local.is_monitored && local.asks_for_times();
-        draft.has_messages &= local.table.is_some_and(|table| table.level >= Level::THIRTEEN);
+        draft.is_announced &= local.table.is_some_and(|table| table.level >= Level::THIRTEEN);
         let now = || local.node.command_clock().map(|clock| clock()).unwrap_or_default();
-        let began = (is_alone && route.writes).then(now);
+        let began = (is_alone && route.writes && !draft.is_announced).then(now);
         let lone = began.and_then(|_| lone::ask(&first.database, &first.commands, seed, local));
         let lone_us = began.filter(|_| lone.is_some()).map(|began| now().micros_since(began));
         let ask = lone.unwrap_or_else(|| {

@@ -7,6 +7,7 @@ use gtstore_node::Node;
 use gtstore_protocol::ring::{Durability, Level, Placement, Table};
 use gtstore_protocol::types::{ClientId, ConnId, KeyspaceId, NodeId, Now, WallMs};
 use gtstore_protocol::wire::hello::Server;
+use gtstore_protocol::wire::peer::Spot;
 use gtstore_values::DATABASE_NAMES;
 use gtstore_values::call::Call;
 use gtstore_values::reply::Reply;
@@ -93,8 +94,9 @@ pub enum Job {
     /// WATCH of these keys.
     Watch(Database, Vec<Bytes>),
     /// EXEC of commands on keys. The reply is an array with one element for each, nil, or an error.
-    /// `has_messages` says that the MULTI also has a PUBLISH, which the session sends afterwards.
-    Exec { calls: Vec<DatabaseCall>, watched: Vec<Watched>, has_messages: bool },
+    Exec(Vec<DatabaseCall>, Vec<Watched>),
+    /// A job that needs a place in the order of messages. Its batches ask their leader for one.
+    Announced(Box<Job>),
 }
 
 /// A command, and the database that it runs in. A SELECT inside MULTI changes the database of the commands behind it.
@@ -164,6 +166,8 @@ pub struct Done {
     pub outcome: Outcome,
     /// How long the job's commands have run.
     pub spent: Spent,
+    /// Where its last run has begun in its batch, if it has had one.
+    pub spot: Option<Spot>,
 }
 
 /// What became of a job.
@@ -216,7 +220,7 @@ impl Done {
     /// A job whose commands were not timed.
     #[must_use]
     pub fn untimed(job_id: JobId, outcome: Outcome) -> Self {
-        Self { job_id, outcome, spent: Spent::default() }
+        Self { job_id, outcome, spent: Spent::default(), spot: None }
     }
 }
 

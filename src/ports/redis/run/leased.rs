@@ -19,12 +19,14 @@ impl Runner {
     pub(in crate::redis) fn answer_or_submit(&mut self, job_id: JobId, job: Job, node: &Node, now: Now) {
         let has_leases = node.table().is_some_and(|table| !table.reads.is_empty());
         match job {
-            Job::Commands(database, commands) if has_leases && !self.flights.is_halted => {
+            Job::Commands(database, commands)
+                if has_leases && !self.flights.is_halted && !commands.is_announced =>
+            {
                 match commands.lone_get().and_then(|key| self.read_leased(&database, key, node, now)) {
                     Some((reply, spent)) => {
                         let outcome = Outcome::Commands(commands, Replies::Same(1, reply));
                         self.open_jobs += 1;
-                        self.done.push(Done { job_id, outcome, spent });
+                        self.done.push(Done { job_id, outcome, spent, spot: None });
                     }
                     None => self.submit(job_id, Job::Commands(database, commands)),
                 }

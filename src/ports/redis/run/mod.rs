@@ -153,7 +153,7 @@ use gtstore_protocol::splitmix::SplitMix;
 use gtstore_protocol::types::{Instant, Key, RequestId, Shard};
 use gtstore_protocol::wire::client::{DataReply, DataResult, Rejection};
 use gtstore_protocol::wire::local::{FailedOver, Flushed, KeyPage, LocalRequest};
-use gtstore_protocol::wire::peer::Awaited;
+use gtstore_protocol::wire::peer::{Awaited, Spot};
 use gtstore_values::call::Call;
 use gtstore_values::lookups::Lookups;
 use gtstore_values::reply::Reply;
@@ -233,6 +233,9 @@ struct Running {
     failure: Option<Rejection>,
     is_abandoned: bool,
     spent: Spent,
+    /// See [`Job::Announced`] and [`Done::spot`].
+    is_announced: bool,
+    spot: Option<Spot>,
 }
 
 impl Runner {
@@ -265,9 +268,15 @@ impl Runner {
         if self.flights.is_halted {
             return self.waiting.push((job_id, job));
         }
-        self.open_jobs += usize::from(!matches!(job, Job::Abandon));
+        self.start(job_id, job, false);
+    }
+
+    fn start(&mut self, job_id: JobId, job: Job, is_announced: bool) {
+        self.open_jobs += usize::from(!matches!(job, Job::Abandon | Job::Announced(_)));
         let task: Result<Box<dyn Task>, Reply> = match job {
-            Job::Commands(database, commands) => {
+            Job::Announced(job) => return self.start(job_id, *job, true),
+            Job::Commands(database, mut commands) => {
+                commands.is_announced |= is_announced;
                 return self.batches.push(Submission { reply_to: ReplyTo::Job(job_id), database, commands });
             }
             Job::Stale(database, call) if call.spec.flags.has(Flags::GET) => {
@@ -294,12 +303,10 @@ impl Runner {
             }
             Job::Failover(database, from) => Ok(Box::new(Failover { database, from })),
             Job::Watch(database, keys) => Ok(Box::new(WatchKeys::new(database, keys))),
-            Job::Exec { calls, watched, has_messages } => {
-                Ok(Direct::task(Work { calls, watched, form: Form::Exec, has_messages }))
-            }
+            Job::Exec(calls, watched) => Ok(Direct::task(Work { calls, watched, form: Form::Exec })),
         };
         match task {
-            Ok(task) => self.spawn(job_id, task, None),
+            Ok(task) => self.spawn(job_id, task, None, is_announced),
             Err(reply) => self.done.push(Done::untimed(job_id, Outcome::Reply(reply))),
         }
     }
@@ -407,19 +414,26 @@ impl Runner {
     /// becomes a task.
     fn end_runs(&mut self) {
         let mut ended = std::mem::take(&mut self.batches.ended);
-        for EndedRun { submission: Submission { reply_to, database, commands }, replies, spent } in
+        for EndedRun { submission: Submission { reply_to, database, commands }, replies, spent, spot } in
             ended.drain(..)
         {
             match (reply_to, replies) {
                 (ReplyTo::Job(job_id), None) if let Some(work) = Work::first_of(&database, &commands) => {
-                    self.spawn(job_id, general_task(work), Some(commands));
+                    let is_announced = commands.is_announced;
+                    self.spawn(job_id, general_task(work), Some(commands), is_announced);
                 }
                 (ReplyTo::Job(job_id), replies) => {
                     let replies = replies.unwrap_or(Replies::Same(1, UNEXPECTED));
-                    self.done.push(Done { job_id, outcome: Outcome::Commands(commands, replies), spent });
+                    self.done.push(Done {
+                        job_id,
+                        outcome: Outcome::Commands(commands, replies),
+                        spent,
+                        spot,
+                    });
                 }
                 (ReplyTo::Task(id) | ReplyTo::LastRun(id), replies) => {
                     self.tasks[id].spent.add_step(spent);
+                    self.tasks[id].spot = spot;
                     self.collect(id, 0, Ok(Answer::Run(replies.and_then(|mut replies| replies.next()))));
                 }
                 (ReplyTo::Part(part), replies) => self.batches.scatters.collect(part, replies, &spent),
@@ -429,7 +443,13 @@ impl Runner {
         self.batches.ended = ended;
     }
 
-    fn spawn(&mut self, job_id: JobId, task: Box<dyn Task>, commands: Option<Box<Commands>>) {
+    fn spawn(
+        &mut self,
+        job_id: JobId,
+        task: Box<dyn Task>,
+        commands: Option<Box<Commands>>,
+        is_announced: bool,
+    ) {
         let running = Running {
             job_id,
             task,
@@ -446,6 +466,8 @@ impl Runner {
             failure: None,
             is_abandoned: false,
             spent: Spent::default(),
+            is_announced,
+            spot: None,
         };
         self.ready.push_back(self.tasks.insert(running));
     }
@@ -530,8 +552,9 @@ impl Runner {
     }
 
     /// Submits a task's commands to be batched for their leader.
-    fn start_run(&mut self, id: usize, submission: Submission) {
+    fn start_run(&mut self, id: usize, mut submission: Submission) {
         let running = &mut self.tasks[id];
+        submission.commands.is_announced = running.is_announced;
         running.answers.push(None);
         running.in_flight = 1;
         self.batches.push(submission);
@@ -614,9 +637,9 @@ impl Runner {
 
     /// Removes a task, and ends its job. Returns the task that is now first in its queue, if any.
     fn remove(&mut self, id: usize, outcome: Outcome) -> Option<usize> {
-        let Running { job_id, commands, queued_at, earlier_bytes, spent, .. } = self.tasks.remove(id);
+        let Running { job_id, commands, queued_at, earlier_bytes, spent, spot, .. } = self.tasks.remove(id);
         self.gathered_bytes -= earlier_bytes;
-        self.done.push(Done { job_id, outcome: with_commands(outcome, commands), spent });
+        self.done.push(Done { job_id, outcome: with_commands(outcome, commands), spent, spot });
         self.key_queues.leave(&queued_at?)
     }
 }

@@ -155,7 +155,7 @@ impl Scatters {
                 ((count, encoded), None) => Replies::Encoded(count, encoded),
             };
             spent.laps.sort_unstable_by_key(|lap| lap.command);
-            ended.push(EndedRun { submission, replies: Some(replies), spent });
+            ended.push(EndedRun { submission, replies: Some(replies), spent, spot: None });
         }
     }
 

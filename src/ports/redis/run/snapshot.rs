@@ -11,7 +11,7 @@ use bytes::Bytes;
 use gtstore_protocol::types::{Key, WallMs};
 use gtstore_protocol::wire::peer::Publication;
 use gtstore_values::commands::{Kind, Lack, Lister, Listings, Stored, Surroundings, View};
-use gtstore_values::events::{Event, Journal};
+use gtstore_values::events::{Event, Journal, KeyEvent};
 use gtstore_values::loans::EVERY_SLOT;
 use gtstore_values::pages::{Page, PageCache, PageName, Pages, collection_id, owner_of, pages_below_head};
 use gtstore_values::scripts::Interpreter;
@@ -162,7 +162,7 @@ impl<'a> Trial<'a> {
     /// Ends the trial, and adds the changed pages and the events from its page cache to the notes.
     pub(super) fn finish(&self, page_cache: PageCache<'_>) -> Notes {
         let mut notes = self.notes.take();
-        for (key, event) in page_cache.journal().into_iter().flat_map(Journal::take) {
+        for KeyEvent { key, event, .. } in page_cache.journal().into_iter().flat_map(Journal::take) {
             notes.used.entry(key).and_modify(|used| used.events.push(event));
         }
         for (key, bytes) in page_cache.into_changes() {

@@ -138,11 +138,7 @@ fn any_job(random: &mut SplitMix) -> Job {
         7 => Job::Pop(database, call("BLPOP list other 0"), Waiter { id: 1, cause: Cause::Turn }),
         8 => Job::Look(database, call("BLPOP list other 0")),
         9 => Job::Watch(database, vec!["a".into(), "b".into()]),
-        10 => Job::Exec {
-            calls: vec![queued("INCR n"), queued("COPY a c")],
-            watched: Vec::new(),
-            has_messages: false,
-        },
+        10 => Job::Exec(vec![queued("INCR n"), queued("COPY a c")], Vec::new()),
         // Nobody creates this database, so the job times out.
         _ => Job::Call(Database::Numbered(1), call("GET a")),
     }
@@ -285,7 +281,7 @@ fn entries_are_the_last_reply_if_the_outcome_for_a_later_stream_is_unknown() {
         let work = Work::of(Database::default(), call("XREADGROUP GROUP g c NOACK STREAMS a b > >"));
         let task = Box::new(streams::StreamByStream::of(&work).unwrap());
         stage.runner.open_jobs += 1;
-        stage.runner.spawn(JobId { conn: ConnId(0), number: 0 }, task, None);
+        stage.runner.spawn(JobId { conn: ConnId(0), number: 0 }, task, None, false);
         stage.advance();
         let asks_second_stream = (0..100).any(|_| {
             stage.serve();

@@ -27,8 +27,6 @@ pub(super) struct Work {
     pub(super) calls: Vec<DatabaseCall>,
     pub(super) watched: Vec<Watched>,
     pub(super) form: Form,
-    /// See [`Commands::has_messages`].
-    pub(super) has_messages: bool,
 }
 
 /// How the client has sent the commands.
@@ -68,7 +66,7 @@ impl Work {
         }
         let calls =
             commands.first_multi()?.into_iter().map(|call| DatabaseCall { database: database.clone(), call });
-        Some(Self { calls: calls.collect(), form: Form::Exec, ..Self::default() })
+        Some(Self { calls: calls.collect(), watched: Vec::new(), form: Form::Exec })
     }
 
     /// The work's command, unless the work is a MULTI.
@@ -86,7 +84,6 @@ impl Work {
     /// Encodes the command or the whole MULTI for a batch that goes to a single leader.
     pub(super) fn commands(&self) -> Box<Commands> {
         let mut commands = Box::<Commands>::default();
-        commands.has_messages = self.has_messages;
         match self.only_call() {
             Some(call) => commands.push(call),
             None => commands.push_multi(

@@ -5,7 +5,7 @@ use super::blocked;
 use super::interleaved::{self, Interleaved};
 use super::loans;
 use super::noting;
-use super::pipeline::{PendingJob, Reach, Timed};
+use super::pipeline::{Cue, PendingJob, Reach, Timed};
 use super::pubsub;
 use super::refusals::{self, Refused};
 use super::scripts;
@@ -29,11 +29,13 @@ use std::mem::take;
 pub(super) fn land_all(cx: &mut Context<'_>) {
     loop {
         while interleaved::must_wait(cx).is_none()
-            && pubsub::hold_reply(cx).is_none()
+            && !pubsub::awaits_cue(cx)
             && let Some((pending, outcome)) = cx.session.pipeline.pop()
         {
             cx.shared.keys_in_flight -= pending.reach.keys();
+            cx.shared.hub.spot = pending.spot;
             land(cx, pending, outcome);
+            cx.shared.hub.spot = None;
         }
         let is_dropped = cx.session.is_cut_short();
         let Some((job_id, _)) = cx.session.parked.take_if(|_| is_dropped) else { break };
@@ -54,10 +56,10 @@ pub(super) fn land_all(cx: &mut Context<'_>) {
     }
 }
 
-/// Until when CLIENT PAUSE, the back-pressure on publishers or an announcement keeps [`land_all`] from going on.
+/// Until when CLIENT PAUSE or the back-pressure on publishers keeps [`land_all`] from going on.
 #[inline]
-pub(super) fn held_until(cx: &mut Context<'_>) -> Option<Instant> {
-    interleaved::must_wait(cx).into_iter().chain(parked_paused_until(cx)).chain(pubsub::hold_reply(cx)).min()
+pub(super) fn held_until(cx: &Context<'_>) -> Option<Instant> {
+    interleaved::must_wait(cx).into_iter().chain(parked_paused_until(cx)).min()
 }
 
 /// Until when CLIENT PAUSE holds back the commands of a job that have not run yet.
@@ -91,10 +93,10 @@ fn land(cx: &mut Context<'_>, mut pending: PendingJob<Then>, outcome: Outcome) {
     if let Then::Learn(digest) = pending.then {
         return scripts::learn(cx, digest, &reply);
     }
-    if !matches!(pending.then, Then::Deferred) {
+    if !matches!(pending.then, Then::Deferred | Then::Change(..)) {
         observe(cx, &mut pending, &reply);
     }
-    let PendingJob { command, then, .. } = pending;
+    let PendingJob { command, then, started, .. } = pending;
     cx.session.has_failed_watch |= matches!((&then, &reply), (Then::Watch, Reply::Error(_)));
     let reply = match then {
         Then::Exec(exec) => {
@@ -108,6 +110,7 @@ fn land(cx: &mut Context<'_>, mut pending: PendingJob<Then>, outcome: Outcome) {
             let Some(reply) = blocked::land(cx, reply) else { return };
             reply
         }
+        Then::Change(change, call) => return pubsub::change(cx, change, &call, started),
         Then::Deferred => {
             interleaved::write(cx, command, reply);
             return loans::note_written(cx);
@@ -188,8 +191,10 @@ fn park(
         Reach::Slots(slots, _) => Reach::Slots(slots, keys),
         Reach::All(_) => Reach::All(keys),
     };
-    let (rest, pipeline) =
-        (PendingJob { reach, bytes, then: Then::Rest, ..pending }, &mut cx.session.pipeline);
+    let (rest, pipeline) = (
+        PendingJob { reach, bytes, then: Then::Rest, cue: Cue::Unasked, ..pending },
+        &mut cx.session.pipeline,
+    );
     let number = match interleaved {
         Some(interleaved) => pipeline.push(PendingJob {
             bytes: bytes + interleaved.bytes(),
@@ -248,6 +253,9 @@ fn answer_each(
     // Consecutive commands with one name are counted together.
     let (mut last, mut calls, mut failed) = ("", 0, 0);
     for (name, reply) in replies {
+        if count > 0 {
+            cx.shared.hub.go_to_command(count);
+        }
         let reply = pubsub::without_messages(cx, reply);
         if !std::ptr::eq(name, last) {
             cx.shared.activity.count_many(last, each_ns, (calls, failed));
@@ -287,7 +295,7 @@ pub(super) fn add_own_replies(cx: &mut Context<'_>, replies: Vec<Reply>, own: Ve
     let (mut all, mut replies, mut bytes) = (Vec::new(), replies.into_iter(), 0);
     for (place, call) in own {
         let before = replies.by_ref().take(place.saturating_sub(all.len()));
-        all.extend(before.map(|reply| pubsub::without_messages(cx, reply)));
+        all.extend(before.map(|reply| end_member(cx, reply)));
         let reply = match access::refusal(cx.session, &cx.session.choices.database, &call) {
             Some(refusal) => refusal,
             None if bytes > REDIS_REPLY_BYTES_MAX => reply_too_large(),
@@ -298,6 +306,13 @@ pub(super) fn add_own_replies(cx: &mut Context<'_>, replies: Vec<Reply>, own: Ve
         bytes += reply.weight();
         all.push(reply);
     }
-    all.extend(replies.map(|reply| pubsub::without_messages(cx, reply)));
+    all.extend(replies.map(|reply| end_member(cx, reply)));
     Reply::Array(all)
+}
+
+/// Makes the client's reply to a MULTI's command on keys from the leader's.
+fn end_member(cx: &mut Context<'_>, reply: Reply) -> Reply {
+    let reply = pubsub::without_messages(cx, reply);
+    cx.shared.hub.end_step();
+    reply
 }

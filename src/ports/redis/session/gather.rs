@@ -104,13 +104,7 @@ pub(super) fn start_with(cx: &mut Context<'_>, mut call: Call, reach: Reach) {
     submit_commands(cx, reach, commands, Interleaved::default());
 }
 
-fn submit_commands(
-    cx: &mut Context<'_>,
-    reach: Reach,
-    mut commands: Box<Commands>,
-    interleaved: Interleaved,
-) {
-    commands.has_messages = interleaved.has_message();
+fn submit_commands(cx: &mut Context<'_>, reach: Reach, commands: Box<Commands>, interleaved: Interleaved) {
     if let Some(&slot) = commands.slots().first() {
         redirect::note_slot(cx, slot);
     }
@@ -281,8 +275,8 @@ fn begin_local(cx: &mut Context<'_>, call: Call, commands: &mut Commands) -> Loc
             if let [_, channel, payload] = &call.args[..]
                 && cx.host.is_planted(Mutant::PublishBeforeWrites)
             {
-                let message = pubsub::publication(cx, Topic::Channel, channel, payload);
-                return Local::Reply(name, cx.shared.hub.publish(message).err().unwrap_or(Reply::Integer(0)));
+                let sent = pubsub::publish(cx, Topic::Channel, channel, payload);
+                return Local::Reply(name, sent.err().unwrap_or(Reply::Integer(0)));
             }
             Local::Call(call)
         }

@@ -146,6 +146,7 @@ impl Interleaved {
                     cx.shared.tracker.on_version(read, Some(reply));
                     commands.pop();
                     self.answered += 1;
+                    cx.shared.hub.go_to_command(at + 1);
                     self.run_due(cx);
                     continue;
                 }
@@ -158,6 +159,7 @@ impl Interleaved {
             put(cx, name, reply);
             loans::note_written(cx);
             self.answered += 1;
+            cx.shared.hub.go_to_command(at + 1);
             self.run_due(cx);
         }
     }

@@ -84,7 +84,7 @@ use gtstore_protocol::types::{ConnId, Instant, Now, RequestId};
 use gtstore_protocol::wire::codec::Writer;
 use gtstore_protocol::wire::hello::Login;
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, LocalRequest};
-use gtstore_protocol::wire::peer::{Names, Publication, WaitNote};
+use gtstore_protocol::wire::peer::{Names, WaitNote};
 use gtstore_values::reply::Reply;
 use loans::Lender;
 use pubsub::Readers;
@@ -234,10 +234,9 @@ impl Sessions {
     /// Takes bytes that have arrived on a connection.
     pub fn receive(&mut self, conn: ConnId, bytes: BytesMut) {
         self.shared.figures.traffic.bytes[0] += bytes.len() as u64;
-        let (planted, announced) = (self.shared.lender.planted, self.shared.hub.announcements.count);
+        let planted = self.shared.lender.planted;
         self.update(conn, |session| {
             session.decoder.extend(bytes);
-            session.subscriber.announced = announced;
             if session.loans.on_input(!session.pipeline.is_empty() || session.blocked.is_some(), planted) {
                 // The kernel is asked at the end of this turn. The new commands then share a batch with the releases.
                 session.turn_requests = REQUESTS_PER_CONNECTION_PER_TURN;
@@ -295,22 +294,13 @@ impl Sessions {
                 .into_iter()
                 .for_each(|conn| self.update(conn, |session| session.loans.releasing -= 1));
         }
-        let announced = self.shared.hub.announcements.count;
         self.update(done.job_id.conn, |session| {
-            session.subscriber.announced = announced;
-            if let Some(timed) = session.pipeline.timed(done.job_id.number) {
-                timed.spent = done.spent;
+            if let Some(pending) = session.pipeline.get_mut(done.job_id.number) {
+                pending.timed.spent = done.spent;
+                pending.spot = done.spot;
             }
             session.pipeline.finish(done.job_id.number, done.outcome);
         });
-    }
-
-    /// Publishes a message, and awaits nothing.
-    ///
-    /// # Errors
-    /// It is too large.
-    pub fn publish(&mut self, message: Publication) -> Result<(), Reply> {
-        self.shared.hub.publish(message)
     }
 
     /// The pub/sub requests for the node, if there are any. Call this after each [`run`](Self::run).
@@ -324,8 +314,8 @@ impl Sessions {
         self.shared.hub.on_events(events);
     }
 
-    /// Tells all nodes of this node's announced batches that `have_ended`. Call this when the sessions have nothing
-    /// left to do, so that those batches' messages are sent. Returns whether there was such a batch.
+    /// Tells the node of its announced batches that `have_ended`. Call this when the sessions have nothing left to do,
+    /// so that those batches' messages are queued. Returns whether there was such a batch.
     #[inline]
     pub(super) fn end_batches(&mut self, have_ended: impl Fn(u64) -> bool) -> bool {
         self.shared.hub.end_batches(have_ended)
@@ -369,7 +359,6 @@ impl Sessions {
         self.shared.figures.traffic.sample(now.mono);
         self.shared.tracker.advance(now.mono, host);
         self.poll_queues(now.mono, host);
-        // The replies go first. One that no announcement holds back may be older than the messages that have come.
         self.run_sessions(now, host);
         if self.shared.hub.has_events() {
             self.run_hub(now, host);
@@ -522,8 +511,10 @@ impl Sessions {
             let mut readers = Readers { now: now.mono, sessions, touched, metrics: &mut activity.metrics };
             tracker.targets.node = host.id();
             let woken = hub.run(&mut readers, &mut tracker.targets);
-            woken.into_iter().for_each(|conn| self.update(conn, |_| ()));
-            if !self.answer_survey(now, host) {
+            woken.iter().for_each(|&conn| self.update(conn, |_| ()));
+            // A reply that has had its cue goes before the next message.
+            self.run_sessions(now, host);
+            if !self.answer_survey(now, host) && woken.is_empty() {
                 return self.conclude_surveys(now, host);
             }
         }
@@ -576,7 +567,7 @@ impl Sessions {
         self.shared.is_memory_low = self.held_bytes > held_max / 2;
         let mut cx = Context { now, host, session, others: &mut self.sessions, shared: &mut self.shared };
         let wake_at = serve::serve(&mut cx).into_iter().chain(cx.session.cork(now.mono));
-        let wake_at = wake_at.chain(answer::held_until(&mut cx)).chain(loans::tend(&mut cx)).min();
+        let wake_at = wake_at.chain(answer::held_until(&cx)).chain(loans::tend(&mut cx)).min();
         let held = cx.session.held();
         // A pipeline's full windows exceed `REDIS_GROWTH_BYTES`. The node has taken those bytes of its own accord, so
         // only what a session takes after memory has run low counts against it.

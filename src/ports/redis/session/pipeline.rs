@@ -9,6 +9,7 @@ use bytes::Bytes;
 use gtstore_protocol::limits::REPLY_BYTES_HIGH;
 use gtstore_protocol::ring::hash_slot;
 use gtstore_protocol::types::Instant;
+use gtstore_protocol::wire::peer::Spot;
 use gtstore_values::call::Call;
 use gtstore_values::table::Class;
 use gtstore_values::timing::Spent;
@@ -36,6 +37,17 @@ pub(super) struct PendingJob<T> {
     /// What the session does with the reply.
     pub(super) then: T,
     pub(super) timed: Timed,
+    /// Where the job has run in its batch, once it is finished.
+    pub(super) spot: Option<Spot>,
+    pub(super) cue: Cue,
+}
+
+/// Whether a reply has reached its place among a subscriber's messages.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Cue {
+    Unasked,
+    Awaited,
+    Given,
 }
 
 /// What the statistics and the slow log get of a job.
@@ -118,12 +130,6 @@ impl<T> Pipeline<T> {
         self.first
     }
 
-    /// What is recorded of the job with this number.
-    pub(super) fn timed(&mut self, number: u64) -> Option<&mut Timed> {
-        let at = usize::try_from(number.checked_sub(self.first)?).ok()?;
-        self.jobs.get_mut(at).map(|(pending, _)| &mut pending.timed)
-    }
-
     /// Keeps a job's outcome until the jobs before it are finished too.
     pub(super) fn finish(&mut self, number: u64, outcome: Outcome) {
         let at = number.checked_sub(self.first).and_then(|at| usize::try_from(at).ok());
@@ -138,6 +144,11 @@ impl<T> Pipeline<T> {
     /// What becomes of the first job's reply, and its outcome, if it is finished.
     pub(super) fn first_finished(&self) -> Option<(&T, &Outcome)> {
         self.jobs.front().and_then(|(pending, outcome)| Some((&pending.then, outcome.as_ref()?)))
+    }
+
+    /// The first job with its number and its outcome, if it is finished.
+    pub(super) fn first_finished_mut(&mut self) -> Option<(u64, &mut PendingJob<T>, &Outcome)> {
+        self.jobs.front_mut().and_then(|(pending, outcome)| Some((self.first, pending, outcome.as_ref()?)))
     }
 
     /// Removes the first job, if it is finished.

@@ -159,10 +159,14 @@ fn start_call(cx: &mut Context<'_>, call: Call) -> Result<(), Held> {
     let Some(mut call) = guard(cx, call)? else { return Ok(()) };
     let (now, own) = (cx.now.mono, call.spec.own());
     if let Some(refusal) = pubsub::refusal(cx.session, &call) {
+        // The subscriptions may be about to end.
+        if !cx.session.pipeline.is_empty() {
+            return Err((Request::Call(call), None));
+        }
         reject(cx, Some(call.spec.name), &refusal);
         return Ok(());
     }
-    if let Some(at) = own.and_then(|own| pubsub::wait(cx, own).or_else(|| pubsub::hold_command(cx, own))) {
+    if let Some(at) = own.and_then(|own| pubsub::wait(cx, own)) {
         return Err((Request::Call(call), Some(at)));
     }
     let writes = call.spec.flags.has(Flags::WRITE) && cx.session.multi.is_none();
@@ -240,10 +244,11 @@ fn read_own_copy(cx: &Context<'_>, call: &Call) -> Option<(Reply, Spent)> {
 }
 
 /// Starts a command that the session answers itself, a command inside MULTI, or one whose script `is_refused`. No job
-/// is in flight, unless the command is a PUBLISH.
+/// is in flight, unless the command is one of pub/sub.
 fn start_own(cx: &mut Context<'_>, call: Call, is_refused: bool) {
     let (name, own) = (call.spec.name, call.spec.own());
     let is_sentinel = !cx.shared.options.sentinel.names.is_empty();
+    let is_listening = cx.session.is_listening();
     let reply = match (own, &mut cx.session.multi) {
         (Some(Own::Exec), _) => match exec(cx, &call) {
             Some(reply) => reply,
@@ -279,10 +284,15 @@ fn start_own(cx: &mut Context<'_>, call: Call, is_refused: bool) {
             Reply::OK
         }
         (Some(Own::PubSub(command @ (PubSub::Subscribe(_) | PubSub::Unsubscribe(_)))), None) => {
-            match pubsub::subscribe(cx, command, &call.args[1..]) {
-                Ok(()) => return cx.shared.activity.count(name, &Reply::OK),
-                Err(error) => error,
-            }
+            // Subscriptions at the sentinel's port get only this node's own messages.
+            return match cx.session.is_sentinel {
+                true => pubsub::change(cx, command, &call, cx.now.mono),
+                false => pubsub::change_on_cue(cx, command, call),
+            };
+        }
+        (Some(Own::Ping), None) if is_listening => {
+            let reply = timing::run_own(cx, &call);
+            return pubsub::answer_on_cue(cx, name, reply);
         }
         (Some(Own::Quit | Own::Reset), _) | (_, None) => timing::run_own(cx, &call),
         (_, Some(multi)) => {
@@ -333,7 +343,7 @@ fn exec(cx: &mut Context<'_>, call: &Call) -> Option<Reply> {
         return Some(add_own_replies(cx, Vec::new(), exec.own));
     }
     let (about, kept) = ((Reach::ALL, (about(call).0, bytes)), calls.clone());
-    let job = Job::Exec { calls, watched, has_messages: exec.has_message() };
+    let job = Job::Exec(calls, watched);
     submit_calls(cx, job, about, kept, Then::Exec(Box::new(exec)));
     None
 }

@@ -32,7 +32,7 @@ use gtstore_values::call::Call;
 use gtstore_values::reply::Reply;
 use gtstore_values::runs::Commands;
 use gtstore_values::scripts::{Digest, Library};
-use gtstore_values::table::Own;
+use gtstore_values::table::{Own, PubSub};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -249,6 +249,25 @@ pub(super) enum Then {
     Rest,
     /// The reply is to a step of the session's blocking command.
     Blocked,
+    /// There is no reply yet. This command changes the session's subscriptions, and runs now.
+    Change(PubSub, Box<Call>),
+}
+
+impl Then {
+    /// Whether a PUBLISH of the job has yet to run.
+    pub(super) fn has_message(&self) -> bool {
+        match self {
+            Self::Interleaved(local) => local.has_message(),
+            Self::Exec(exec) => exec.has_message(),
+            Self::Answer
+            | Self::Watch
+            | Self::Deferred
+            | Self::Learn(_)
+            | Self::Rest
+            | Self::Blocked
+            | Self::Change(..) => false,
+        }
+    }
 }
 
 impl Shared {
@@ -327,6 +346,12 @@ impl Shared {
 }
 
 impl Session {
+    /// Whether the session gets the messages of the cluster's clients.
+    #[inline]
+    pub(super) fn is_listening(&self) -> bool {
+        self.subscriber.is_subscribed() && !self.is_sentinel
+    }
+
     pub(super) fn new(now: Instant, (conn, id): (ConnId, u64), peer: SocketAddr, local: SocketAddr) -> Self {
         Self {
             conn,

@@ -2,7 +2,7 @@
 
 use super::access;
 use super::host::Host;
-use super::pipeline::{PendingJob, Reach, Timed};
+use super::pipeline::{Cue, PendingJob, Reach, Timed};
 use super::state::{Context, Request, Then};
 use super::tracking;
 use crate::redis::resp::Fault;
@@ -99,6 +99,9 @@ pub(super) fn submit_calls(
     note_database(cx);
     cx.shared.keys_in_flight += reach.keys();
     let (started, timed) = (cx.now.mono, Timed { calls, ..Timed::default() });
-    let number = cx.session.pipeline.push(PendingJob { reach, bytes, command, started, then, timed });
+    let job =
+        if then.has_message() || cx.session.is_listening() { Job::Announced(Box::new(job)) } else { job };
+    let pending = PendingJob { reach, bytes, command, started, then, timed, spot: None, cue: Cue::Unasked };
+    let number = cx.session.pipeline.push(pending);
     cx.shared.jobs.push((JobId { conn: cx.session.conn, number }, job));
 }

@@ -340,9 +340,7 @@ fn a_subscriber_gets_a_message_between_the_old_value_and_the_new() {
             races.all(|(node, hop)| race(planted, commands, node, hop).trim_start_matches("old ") == "m new")
         };
         assert!(is_in_order(Planted::NONE), "{commands:?}");
-        for mutant in [Mutant::IgnoreAnnouncement, Mutant::ReadPastAnnouncement] {
-            assert!(!is_in_order(Planted::one(mutant)), "{commands:?}: {mutant:?}");
-        }
+        assert!(!is_in_order(Planted::one(Mutant::AnswerWithoutCue)), "{commands:?}");
     }
 }
 
@@ -371,9 +369,93 @@ fn pubsub_commands_wait_for_announced_messages_but_not_for_a_node_that_stalls() 
         stage.send(other, "PUBLISH c second");
         stage.pass(stall_ms);
         stage.cluster.resume(2);
-        stage.pass(100);
+        // A parcel that was given up no longer has an announcement, and waits for one like any other.
+        stage.pass(if stall_ms < ANNOUNCED_WAIT_MS { 100 } else { ANNOUNCED_WAIT_MS + 100 });
         assert_eq!([messages(&mut stage, listener), stage.heard(other)], [expected, ":1"]);
     }
+}
+
+#[test]
+fn all_subscribers_get_the_messages_of_two_nodes_in_one_order() {
+    for command in
+        ["PUBLISH c $", "MULTI;SET k $;PUBLISH c $;EXEC", "EVAL \"redis.call('publish', 'c', '$')\" 0"]
+    {
+        for (planted, is_sound) in [(Planted::NONE, true), (Planted::one(Mutant::IgnoreAnnouncement), false)]
+        {
+            let mut stage = warm(planted);
+            let listeners = [2, 3].map(|node| subscriber(&mut stage, node));
+            // Each of the two nodes has its own message first.
+            stage.cluster.hold(|(_, from, to)| from != 1 && to != 1 && from != to);
+            for (node, payload) in [(2, "two"), (3, "three")] {
+                let client = stage.redis(node, REDIS_PORT);
+                send(&mut stage, client, &command.replace('$', payload));
+                stage.pass(20);
+            }
+            stage.cluster.hold(|_| false);
+            stage.pass(100);
+            let heard = listeners.map(|it| messages(&mut stage, it));
+            assert_eq!(heard == ["two three"; 2], is_sound, "{command}: {heard:?}");
+        }
+    }
+}
+
+#[test]
+fn notifications_and_messages_come_in_the_order_of_their_commands() {
+    let script = "redis.call('publish', 'c', '1') redis.call('set', 'a', 1) redis.call('publish', 'c', '2') \
+        redis.call('set', 'b', 1)";
+    for commands in [
+        "MULTI;PUBLISH c 1;SET a 1;PUBLISH c 2;SET b 1;EXEC".to_owned(),
+        format!("EVAL \"{script}\" 0"),
+        format!("GET a;MULTI;GET a;EVAL \"{script}\" 0;EXEC;PING"),
+    ] {
+        for (planted, expected) in
+            [(Planted::NONE, "1 a 2 b"), (Planted::one(Mutant::EventsBeforeMessages), "a b 1 2")]
+        {
+            let mut stage = warm(planted);
+            let [client, listener] = [2, 3].map(|node| stage.redis(node, REDIS_PORT));
+            assert_eq!(stage.ask(client, "CONFIG SET notify-keyspace-events E$"), "+OK");
+            stage.ask(listener, "SUBSCRIBE c __keyevent@0__:set");
+            send(&mut stage, client, &commands);
+            stage.pass(100);
+            let heard = messages(&mut stage, listener).replace("*3 message __keyevent@0__:set ", "");
+            assert_eq!(heard, expected, "{commands}");
+        }
+    }
+}
+
+#[test]
+fn a_script_has_counted_just_the_clients_that_get_its_message() {
+    let script = "EVAL \"redis.call('incr', 'n') return redis.call('publish', 'c', 'm')\" 0";
+    let agrees = |planted, hops| {
+        let mut stage = warm(planted);
+        let (listener, client) = (subscriber(&mut stage, 1), stage.redis(2, REDIS_PORT));
+        assert_eq!(stage.ask(client, script), ":1");
+        stage.pass(100);
+        stage.heard(listener);
+        stage.cluster.hold(|(_, from, to)| from != to);
+        stage.send(client, script);
+        for hop in 0..20 {
+            if hop == hops {
+                stage.send(listener, "UNSUBSCRIBE c");
+            }
+            (0..8).for_each(|_| stage.until(|_| Some(())));
+            stage.cluster.deliver_held_once();
+        }
+        stage.heard(client) == format!(":{}", stage.heard(listener).matches("message").count())
+    };
+    assert!((0..10).all(|hops| agrees(Planted::NONE, hops)));
+    assert!(!(0..10).all(|hops| agrees(Planted::one(Mutant::SubscribePastScript), hops)));
+}
+
+#[test]
+fn a_message_waits_only_briefly_for_a_leader_that_stalls() {
+    let mut stage = warm(Planted::NONE);
+    let (listener, client) = (subscriber(&mut stage, 3), stage.redis(2, REDIS_PORT));
+    stage.cluster.pause(1);
+    send(&mut stage, client, "PUBLISH c first;PUBLISH c second");
+    stage.pass(ANNOUNCED_WAIT_MS + 60);
+    assert_eq!(messages(&mut stage, listener), "first second");
+    assert_eq!(stage.next(client), ":1 :1");
 }
 
 /// A cluster that sends the event `set`, with a subscriber of that and one of another channel, both at node 2.

@@ -5,7 +5,7 @@ use crate::limits::channels::{
     CHANNEL_BYTES_MAX, ENTRIES_MAX, FILTER_BYTES, ITEM_BYTES_MAX, ITEM_OVERHEAD_BYTES,
 };
 use crate::limits::{KEY_BYTES_MAX, KEYSPACE_NAME_BYTES_MAX};
-use crate::types::{Incarnation, NodeId};
+use crate::types::{Incarnation, KeyspaceId, NodeId};
 use crate::wire::field::{List, Max, Optional, Shared};
 use crate::wire::layout::{enums, structs};
 use bytes::Bytes;
@@ -69,19 +69,74 @@ pub enum Item {
     Invalidation(Invalidation),
     /// Says that some changes may have had no keyspace notification. It needs level 13.
     LostEvents,
-    /// Follows the messages of the [announced](Announcement) batch with this id. It needs level 13.
+    /// Ends the [announced](Announcement) parcel with this id. It needs level 13.
     Sent(u64),
     /// Asks how many subscribers would get a message, whose payload is left out. It needs level 13.
     Receivers(Publication),
+    /// Marks the place of a subscriber's command among the messages. A node sends it only to itself.
+    Cue(u64),
 }
 
-/// A leader's notice that a batch has taken effect, and that the node which has sent it will now publish its messages.
+/// A leader's notice that a *parcel* of items comes next in the order of messages.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Announcement {
-    /// It is 0 for the keyspace notifications of one turn, which the leader publishes itself.
+    /// The parcel's id.
+    pub parcel: u64,
+    /// The node that has the parcel's items, and sends them.
     pub sender: NodeId,
-    /// The batch's random seed, which serves as its id.
+    /// The parcel has the sender's unsent items of this batch, up to this point.
+    pub last: Spot,
+}
+
+/// Asks a database's leader to announce the sender's items that came with no command on keys.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Wish {
+    pub last: Spot,
+    /// Whether a client will subscribe or unsubscribe in that parcel.
+    pub has_change: bool,
+}
+
+/// A point within a batch of Redis commands. Its leader and its sender count alike, so that the leader's keyspace
+/// notifications and the sender's messages fall into one order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Spot {
+    /// The batch's random seed. The items that came with no batch have their database's id here, and are only numbered.
     pub batch: u64,
+    pub point: Point,
+}
+
+/// Counts a batch's runs, a run's commands, and a command's steps. A step ends with each command of a MULTI, and
+/// before each message of a script.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Point {
+    pub run: u32,
+    pub command: u32,
+    pub step: u64,
+}
+
+impl Point {
+    /// The point behind all others.
+    pub const END: Self = Self { run: u32::MAX, command: u32::MAX, step: u64::MAX };
+
+    /// The start of a run's command.
+    #[must_use]
+    pub fn of(run: u32, command: usize) -> Self {
+        Self { run, command: command as u32, step: 0 }
+    }
+}
+
+impl Spot {
+    /// The spot of a database's item that came with no batch, and has this number.
+    #[must_use]
+    pub fn lone(database: KeyspaceId, number: u64) -> Self {
+        Self { batch: database.0.into(), point: Point { step: number, ..Point::default() } }
+    }
+
+    /// The database, if this is a [lone](Self::lone) spot.
+    #[must_use]
+    pub fn lone_in(self) -> Option<KeyspaceId> {
+        self.batch.try_into().ok().map(KeyspaceId)
+    }
 }
 
 /// What a survey asks. Only the Redis ports know its meaning.
@@ -186,7 +241,7 @@ impl Item {
                 Self::Names { pattern, .. } => pattern.as_ref().map_or(0, Bytes::len),
                 Self::Counts { names, .. } => names.iter().map(|name| ITEM_OVERHEAD_BYTES + name.len()).sum(),
                 Self::Survey(question) => question.bytes(),
-                Self::LostEvents | Self::Sent(_) => 0,
+                Self::LostEvents | Self::Sent(_) | Self::Cue(_) => 0,
                 Self::Invalidation(Invalidation { user, keys, .. }) => {
                     user.len() + keys.iter().map(|key| ITEM_OVERHEAD_BYTES + key.len()).sum::<usize>()
                 }
@@ -208,7 +263,10 @@ structs! {
     Post { life, starts, floor, dropped_ms_ago, interest, first, items: List<ENTRIES_MAX> }
     Interest { version, filter: Max<{ FILTER_BYTES.0 + FILTER_BYTES.1 }>, notify }
     Notify { stamp, classes }
-    Announcement { sender, batch }
+    Announcement { parcel, sender, last }
+    Wish { last, has_change }
+    Spot { batch, point }
+    Point { run, command, step }
     Survey { subject, words: List<ENTRIES_MAX, Max<ITEM_BYTES_MAX>> }
     Publication { audience, channel: Name, payload: Shared<ITEM_BYTES_MAX> }
     Invalidation { node, client, user: Name, is_total, keys: List<ENTRIES_MAX, Max<KEY_BYTES_MAX>> }
@@ -223,8 +281,9 @@ enums! {
         4 => Survey(question),
         5 => Invalidation(invalidation),
         6 => LostEvents,
-        7 => Sent(batch),
+        7 => Sent(parcel),
         8 => Receivers(message),
+        9 => Cue(ticket),
     }
     Audience, "audience" {
         1 => All,

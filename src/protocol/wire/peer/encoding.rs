@@ -82,6 +82,7 @@ messages! {
         0xcd => ScanMatching { epoch, scan, with_dead, filter },
         0xad => AskAccess(versions: Shared<MANAGER_BODY_BYTES_MAX>),
         0xaf => Absent(absence),
+        0xd0 => Announce(wish),
     }
     PeerReply {
         0x61 as FORWARDED => Forwarded(reply),

@@ -18,8 +18,8 @@ pub use encoding::{FORWARDED, TRANSFER_ENTRIES_MAX};
 
 pub use super::time_left::TimeLeft;
 pub use channels::{
-    Announcement, Audience, Interest, Invalidation, Item, Notify, Post, Publication, Receipt, Survey, Tally,
-    Topic,
+    Announcement, Audience, Interest, Invalidation, Item, Notify, Point, Post, Publication, Receipt, Spot,
+    Survey, Tally, Topic, Wish,
 };
 pub use feed::{Bookmark, Names, Poll, Since, Walk};
 pub use frame::{Entry, Envelope, Frame, FrameId, FrameWriter, is_pinned};
@@ -349,6 +349,8 @@ pub enum PeerRequest {
     AskAccess(Bytes),
     /// Says that the sender has gone on without a node. It needs level 13.
     Absent(Absence),
+    /// Asks for an [`Announcement`]. It needs level 13.
+    Announce(Wish),
     /// Asks for the names of changed keys, for a watch.
     Poll {
         /// An id that the reply echoes.
@@ -570,7 +572,7 @@ pub enum ClusterReply {
     },
     /// The acknowledgement of pub/sub posts.
     Posted(Receipt),
-    /// Comes unasked, ahead of every reply that shows the batch's writes. It needs level 13.
+    /// Goes to all nodes, ahead of the reply to the announced batch. It needs level 13.
     Announced(Announcement),
     /// Where Redis clients reach the sender; `None` if it has no Redis port.
     RedisAddr(Option<String>),

@@ -232,6 +232,6 @@ pub(super) fn note_evicted(keyspace: KeyspaceId, keys: &[Key], env: &mut Env) {
         gauge.own.evicted += keys.len() as u64;
     }
     if env.base.classes.sends(Event::EVICTED) {
-        env.base.events.extend(keys.iter().map(|key| (keyspace, key.clone(), Event::EVICTED)));
+        keys.iter().for_each(|key| env.publish_event(keyspace, key.clone(), Event::EVICTED));
     }
 }

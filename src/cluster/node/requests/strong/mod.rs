@@ -341,6 +341,14 @@ impl Strong {
         self.jobs.iter().any(|job| job.shard.0 == keyspace && decides(job))
     }
 
+    /// Whether a batch with scripts is unfinished that came before this question for the receivers of a message.
+    pub fn has_script_before(&self, question: u64) -> bool {
+        self.jobs.iter().any(|job| {
+            matches!(&job.work, Work::Call(call)
+                if call.questions.start <= question && call.batch.as_ref().is_some_and(|it| it.reaches()))
+        })
+    }
+
     /// Expires blocked Redis commands' leases, and runs one step of the sweep if that is due.
     pub fn tick(&mut self, env: &mut Env) {
         self.leader.waiters.tick(&self.leader.cells, env);

@@ -79,7 +79,7 @@ impl Delivery {
             // The sessions take it from the hub, and answer it.
             Item::Survey(_) => return None,
             // The hub deals with these itself.
-            Item::Invalidation(_) | Item::Sent(_) => Tally::Counts(Vec::new()),
+            Item::Invalidation(_) | Item::Sent(_) | Item::Cue(_) => Tally::Counts(Vec::new()),
         };
         *self = Self { steps: self.steps, ..Self::default() };
         Some(tally)

@@ -1,7 +1,6 @@
 //! The pub/sub state that all sessions share. It passes their requests (*orders*) to the node, and handles the node's
 //! events.
 
-use super::announcements::Announcements;
 use super::deliver::{Delivery, Readers};
 use super::registry::Registry;
 use super::replies::{AWAITED, Form, parts};
@@ -11,14 +10,16 @@ use crate::limits::{
     REDIS_PUBLISHING_BYTES_MAX,
 };
 use crate::redis::run::{JobId, Outcome};
+use crate::redis::session::pipeline::Cue;
 use crate::redis::session::state::Session;
 use crate::redis::session::tracking::{TargetName, Targets};
 use bytes::Bytes;
+use gtstore_node::Bit;
 use gtstore_protocol::limits::REDIS_REPLY_BYTES_MAX;
 use gtstore_protocol::limits::channels::{CHANNEL_BYTES_MAX, ITEM_BYTES_MAX, WINDOW_BYTES};
-use gtstore_protocol::types::{ConnId, Instant};
+use gtstore_protocol::types::{ConnId, Instant, KeyspaceId};
 use gtstore_protocol::wire::local::{ChannelEvent, ChannelOrder, Origin};
-use gtstore_protocol::wire::peer::{Invalidation, Item, Publication, Survey, Tally, Topic};
+use gtstore_protocol::wire::peer::{Invalidation, Item, Point, Publication, Spot, Survey, Tally, Topic};
 use gtstore_values::events::Classes;
 use gtstore_values::reply::Reply;
 use slab::Slab;
@@ -27,8 +28,9 @@ use std::ops::Bound;
 
 #[derive(Debug, Default)]
 pub(in crate::redis::session) struct Hub {
-    pub(in crate::redis::session) announcements: Announcements,
-    /// This node's announced batches, until it has sent their messages.
+    /// While a job is being answered: the point in its batch up to which that is done.
+    pub(in crate::redis::session) spot: Option<Spot>,
+    /// This node's announced batches, until it has queued their messages.
     unsent: Vec<u64>,
     registry: Registry,
     /// The bit filter of this node's subscriptions, as last sent. Other nodes use it to decide which messages to
@@ -38,7 +40,7 @@ pub(in crate::redis::session) struct Hub {
     clear_at: Option<Instant>,
     /// The id of the request that sends the filter with the latest new subscriptions.
     filter_order: u64,
-    /// New subscriptions have set bits in the filter, and the node has not been given it yet.
+    /// Subscriptions to come need new bits in the filter, and the node has not been given it yet.
     is_filter_due: bool,
     orders: Vec<ChannelOrder>,
     last_order_id: u64,
@@ -61,8 +63,12 @@ pub(in crate::redis::session) struct Hub {
 /// Who waits for a pub/sub request to complete.
 #[derive(Debug)]
 enum Awaited {
-    /// These sessions, whose output is held back until the request is complete.
-    Output(Vec<ConnId>),
+    /// This session, whose output is held back until the request is complete.
+    Output(ConnId),
+    /// A job that waits for its cue. If it subscribes, the filter must have these bits.
+    Cue(JobId, Vec<Bit>),
+    /// The cues that are asked for once the other nodes have a new filter, each with its client's database.
+    Filter(Vec<(u64, KeyspaceId)>),
     /// One element of a reply that waits for the nodes' answers.
     Part { deferred: usize, place: usize, form: Option<Form>, bytes: usize },
     /// The commands that share a survey.
@@ -82,24 +88,46 @@ struct Deferred {
 }
 
 impl Hub {
-    /// Publishes a message behind all earlier ones of this node, and awaits nothing. The caller has checked the rights.
+    /// Publishes a message of a client of `database`, and awaits nothing. The caller has checked the rights.
     ///
     /// # Errors
     /// It is too large.
-    pub(in crate::redis::session) fn publish(&mut self, message: Publication) -> Result<(), Reply> {
+    pub(super) fn publish(&mut self, message: Publication, database: KeyspaceId) -> Result<(), Reply> {
         let item = checked(Item::Message(message))?;
-        self.orders.push(ChannelOrder::Send { ticket: None, item });
+        self.orders.push(ChannelOrder::Queue {
+            ticket: None,
+            item,
+            spot: self.spot,
+            database,
+            is_change: false,
+        });
         Ok(())
+    }
+
+    /// Notes that the job which is being answered has got to this command of its run.
+    #[inline]
+    pub(in crate::redis::session) fn go_to_command(&mut self, command: usize) {
+        self.spot.iter_mut().for_each(|spot| spot.point = Point::of(spot.point.run, command));
+    }
+
+    /// Notes that a [step](Point) of that command has ended.
+    pub(in crate::redis::session) fn end_step(&mut self) {
+        self.spot.iter_mut().for_each(|spot| spot.point.step += 1);
     }
 
     /// Sends a message or a PUBSUB query to the nodes. Returns a placeholder for its reply, which must be
     /// [deferred](Self::defer).
-    pub(super) fn ask(&mut self, item: Item, form: Form) -> Result<Reply, Reply> {
+    pub(super) fn ask(&mut self, item: Item, form: Form, database: KeyspaceId) -> Result<Reply, Reply> {
         let (item, order) = (checked(item)?, self.next_order_id());
         // A query for channel names is short, but its answer may be long, so count extra bytes for it.
         let bytes = item.bytes() + if matches!(item, Item::Names { .. }) { WINDOW_BYTES } else { 0 };
         self.begun.push((order, Some(form), bytes));
-        self.orders.push(ChannelOrder::Send { ticket: Some(order), item });
+        let ticket = Some(order);
+        self.orders.push(if matches!(item, Item::Message(_)) {
+            ChannelOrder::Queue { ticket, item, spot: self.spot, database, is_change: false }
+        } else {
+            ChannelOrder::Send { ticket, item }
+        });
         Ok(AWAITED)
     }
 
@@ -175,37 +203,73 @@ impl Hub {
         self.deferred.insert(Deferred { job_id, reply, left, bytes: 0 });
     }
 
-    /// Subscribes a session. Its output waits until the other nodes know, so that no later PUBLISH misses it.
-    pub(super) fn subscribe(&mut self, now: Instant, session: &mut Session, topic: Topic, name: &[u8]) {
-        let (conn, own) = (session.conn, &mut session.subscriber);
-        own.subscribed = (if own.is_subscribed() { own.subscribed.0 } else { now }, now);
-        let bit = self.registry.add((conn, &mut own.subscriptions), topic, name);
-        if !bit.is_in(&self.sent_filter) && !self.is_filter_due {
+    /// Asks for the cue of a subscriber's reply.
+    pub(super) fn ask_cue(&mut self, job_id: JobId, spot: Option<Spot>, database: KeyspaceId) {
+        let order = self.next_order_id();
+        self.awaited.insert(order, Awaited::Cue(job_id, Vec::new()));
+        let item = Item::Cue(order);
+        self.orders.push(ChannelOrder::Queue { ticket: Some(order), item, spot, database, is_change: false });
+    }
+
+    /// Asks for the cue of a change of subscriptions, once the other nodes have a filter with these bits. They then
+    /// withhold no message that comes behind the cue.
+    pub(super) fn prepare_change(&mut self, job_id: JobId, bits: Vec<Bit>, database: KeyspaceId) {
+        if !self.is_filter_due && bits.iter().any(|bit| !bit.is_in(&self.sent_filter)) {
             self.filter_order = self.next_order_id();
             self.is_filter_due = true;
-            self.awaited.insert(self.filter_order, Awaited::Output(Vec::new()));
+            self.awaited.insert(self.filter_order, Awaited::Filter(Vec::new()));
         }
-        if let Some(Awaited::Output(conns)) = self.awaited.get_mut(&self.filter_order)
-            && conns.last() != Some(&conn)
-        {
-            conns.push(conn);
-            own.unconfirmed += 1;
+        let order = self.next_order_id();
+        self.awaited.insert(order, Awaited::Cue(job_id, bits));
+        match self.awaited.get_mut(&self.filter_order) {
+            Some(Awaited::Filter(cues)) => cues.push((order, database)),
+            Some(_) | None => self.queue_change(order, database),
         }
+    }
+
+    fn queue_change(&mut self, order: u64, database: KeyspaceId) {
+        let item = Item::Cue(order);
+        self.orders.push(ChannelOrder::Queue {
+            ticket: Some(order),
+            item,
+            spot: None,
+            database,
+            is_change: true,
+        });
+    }
+
+    /// Subscribes a session, which has `asked` for that at this time.
+    pub(super) fn subscribe(
+        &mut self,
+        asked: Instant,
+        now: Instant,
+        session: &mut Session,
+        topic: Topic,
+        name: &[u8],
+    ) {
+        let (conn, own) = (session.conn, &mut session.subscriber);
+        own.subscribed = (if own.is_subscribed() { own.subscribed.0 } else { asked }, now);
+        self.registry.add((conn, &mut own.subscriptions), topic, name);
+    }
+
+    /// Has the filter sent again soon, because some of its bits are no longer needed.
+    pub(super) fn clear_soon(&mut self) {
+        // The real time is filled in by the next `take_orders`, which has the clock.
+        self.clear_at.get_or_insert(Instant(0));
     }
 
     /// Sets the keyspace notifications of the cluster. The session goes on once the nodes know.
     pub(in crate::redis::session) fn configure(&mut self, session: &mut Session, classes: Classes) {
         let order = self.next_order_id();
         self.orders.push(ChannelOrder::Configure { ticket: order, classes: classes.0 });
-        self.awaited.insert(order, Awaited::Output(vec![session.conn]));
+        self.awaited.insert(order, Awaited::Output(session.conn));
         (session.subscriber.unconfirmed, session.subscriber.is_held) =
             (session.subscriber.unconfirmed + 1, true);
     }
 
     pub(super) fn unsubscribe(&mut self, conn: ConnId, own: &mut Subscriber, topic: Topic, name: &[u8]) {
         if self.registry.remove((conn, &mut own.subscriptions), topic, name) {
-            // The real time is filled in by the next `take_orders`, which has the clock.
-            self.clear_at.get_or_insert(Instant(0));
+            self.clear_soon();
         }
     }
 
@@ -223,19 +287,16 @@ impl Hub {
             match event {
                 ChannelEvent::Done { ticket, tallies } => self.done.push((ticket, tallies)),
                 ChannelEvent::Item { .. } | ChannelEvent::Missed { .. } => self.inbox.push_back(event),
-                ChannelEvent::Announced { batch, is_own, at } => {
-                    self.announcements.open(batch, at);
-                    self.unsent.extend(is_own.then_some(batch));
-                }
+                ChannelEvent::Announced(batch) => self.unsent.push(batch),
             }
         }
     }
 
-    /// Sends the notice that follows the messages of each batch that has ended. Returns whether there was one.
+    /// Tells the node of the announced batches that have ended. Returns whether there was one.
     #[inline]
     pub(in crate::redis::session) fn end_batches(&mut self, have_ended: impl Fn(u64) -> bool) -> bool {
         let (before, ended) = (self.orders.len(), self.unsent.extract_if(.., |batch| have_ended(*batch)));
-        self.orders.extend(ended.map(|batch| ChannelOrder::Send { ticket: None, item: Item::Sent(batch) }));
+        self.orders.extend(ended.map(ChannelOrder::EndBatch));
         self.orders.len() > before
     }
 
@@ -246,7 +307,6 @@ impl Hub {
         targets: &mut Targets,
     ) -> Vec<ConnId> {
         let mut woken = Vec::new();
-        // A reply that has waited for some messages goes before the later ones.
         while let Some(event) =
             self.inbox.front().filter(|_| woken.is_empty() && !self.delivery.has_used_turn())
         {
@@ -255,8 +315,8 @@ impl Hub {
                     self.orders
                         .push(ChannelOrder::Answer(*origin, targets.receive(*origin, message, readers)));
                 }
-                &ChannelEvent::Item { origin, item: Item::Sent(batch), .. } => {
-                    woken.extend(self.announcements.close(batch, readers.now));
+                &ChannelEvent::Item { origin, item: Item::Cue(order), .. } => {
+                    self.finish(order, Vec::new(), readers, targets, &mut woken);
                     self.orders.push(ChannelOrder::Answer(origin, Tally::Counts(Vec::new())));
                 }
                 ChannelEvent::Item { origin, published, item } => {
@@ -270,7 +330,7 @@ impl Hub {
                     readers.end_missed(*from, *to, Subscriber::is_subscribed);
                     targets.on_missed(readers);
                 }
-                ChannelEvent::Done { .. } | ChannelEvent::Announced { .. } => {}
+                ChannelEvent::Done { .. } | ChannelEvent::Announced(_) => {}
             }
             self.inbox.pop_front();
         }
@@ -288,7 +348,11 @@ impl Hub {
         }
         if self.is_filter_due || self.clear_at.is_some_and(|at| at <= now) {
             let ticket = std::mem::take(&mut self.is_filter_due).then_some(self.filter_order);
-            (self.sent_filter, self.clear_at) = (self.registry.filter(), None);
+            let coming = self
+                .awaited
+                .values()
+                .flat_map(|it| if let Awaited::Cue(_, bits) = it { &bits[..] } else { &[] });
+            (self.sent_filter, self.clear_at) = (self.registry.filter(coming.copied()), None);
             self.orders.insert(0, ChannelOrder::Listen { ticket, filter: self.sent_filter.clone() });
         }
         std::mem::take(&mut self.orders)
@@ -336,15 +400,17 @@ impl Hub {
         woken: &mut Vec<ConnId>,
     ) {
         match self.awaited.remove(&order) {
-            Some(Awaited::Output(conns)) => {
-                for conn in &conns {
-                    readers
-                        .sessions
-                        .get_mut(conn)
-                        .into_iter()
-                        .for_each(|session| session.subscriber.unconfirmed -= 1);
-                }
-                woken.extend(conns);
+            Some(Awaited::Output(conn)) => {
+                readers.sessions.entry(conn).and_modify(|session| session.subscriber.unconfirmed -= 1);
+                woken.push(conn);
+            }
+            Some(Awaited::Cue(JobId { conn, number }, _)) => {
+                let pending = readers.sessions.get_mut(&conn).and_then(|it| it.pipeline.get_mut(number));
+                pending.into_iter().for_each(|pending| pending.cue = Cue::Given);
+                woken.push(conn);
+            }
+            Some(Awaited::Filter(cues)) => {
+                cues.into_iter().for_each(|(order, database)| self.queue_change(order, database));
             }
             Some(Awaited::Part { deferred: id, place, form, bytes }) => {
                 self.awaited_bytes -= bytes;
@@ -405,7 +471,7 @@ fn checked(item: Item) -> Result<Item, Reply> {
         Item::Message(message) | Item::Receivers(message) => checked_name(&message.channel)?,
         Item::Names { pattern, .. } => pattern.iter().try_for_each(checked_name)?,
         Item::Counts { names, .. } => names.iter().try_for_each(checked_name)?,
-        Item::Survey(_) | Item::Invalidation(_) | Item::LostEvents | Item::Sent(_) => {}
+        Item::Survey(_) | Item::Invalidation(_) | Item::LostEvents | Item::Sent(_) | Item::Cue(_) => {}
     }
     match item.bytes() <= ITEM_BYTES_MAX {
         true => Ok(item),

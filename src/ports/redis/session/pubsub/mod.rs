@@ -6,33 +6,37 @@
 //! | this one | the commands, and when they may start |
 //! | `hub` | orders for the node, and its events |
 //! | `registry`, `subscriber` | the subscriptions of all sessions; one session's state |
-//! | `announcements` | the messages that are still due for writes that have taken effect |
+//! | `cues` | the place of a subscriber's command among the messages |
 //! | `deliver` | writing messages to subscribers |
 //! | `replies` | replies that are made of all nodes' tallies |
 
-mod announcements;
+mod cues;
 mod deliver;
 mod hub;
 mod registry;
 mod replies;
 mod subscriber;
 
-pub(super) use announcements::{hold_command, hold_reply};
+pub(super) use cues::{answer_on_cue, awaits_cue, change_on_cue};
 pub(super) use deliver::Readers;
 pub(super) use hub::Hub;
 pub(super) use subscriber::Subscriber;
 
+use super::access;
+use super::answer::answer_all;
 use super::host::{NOT_JOINED, Options};
-use super::pipeline::{PendingJob, Reach, Timed};
+use super::pipeline::{Cue, PendingJob, Reach, Timed};
+use super::refusals;
 use super::sentinel;
 use super::state::{Context, Session, Stage, Then};
+use super::steps::About;
 use crate::limits::{REDIS_BATCH_WAIT_MS, REDIS_SUBSCRIPTIONS_MAX, SENTINEL_SUBSCRIPTIONS_MAX};
 use crate::redis::resp::encode_push;
 use crate::redis::run::{JobId, Outcome};
 use bytes::Bytes;
 use gtstore_access::Caller;
 use gtstore_node::Isolation;
-use gtstore_protocol::types::Instant;
+use gtstore_protocol::types::{Instant, KeyspaceId};
 use gtstore_protocol::wire::peer::{Audience, Item, Publication, Topic};
 use gtstore_values::call::Call;
 use gtstore_values::commands::glob;
@@ -61,19 +65,37 @@ pub(super) fn run(cx: &mut Context<'_>, command: PubSub, args: &[Bytes]) -> Resu
         }
         (PubSub::Publish(_) | PubSub::Subscribe(_) | PubSub::Unsubscribe(_), _) => return Err(Reply::SYNTAX),
     };
-    cx.shared.hub.ask(item, form)
+    let database = own_database(cx);
+    cx.shared.hub.ask(item, form, database)
 }
 
-/// Runs SUBSCRIBE, UNSUBSCRIBE or the like. It has no reply, but writes a push for each name.
-pub(super) fn subscribe(cx: &mut Context<'_>, command: PubSub, names: &[Bytes]) -> Result<(), Reply> {
-    match command {
-        PubSub::Subscribe(topic) => add(cx, topic, names)?,
-        PubSub::Unsubscribe(topic) => remove(cx, topic, names),
-        PubSub::Publish(_) | PubSub::Names(_) | PubSub::Counts(_) => return Err(Reply::SYNTAX),
+/// Runs SUBSCRIBE, UNSUBSCRIBE or the like, which the client has `asked` for at this time. It has no reply but an error,
+/// and writes a push for each name.
+pub(super) fn change(cx: &mut Context<'_>, command: PubSub, call: &Call, asked: Instant) {
+    let (name, names, written) = (call.spec.name, &call.args[1..], cx.session.out.len());
+    let changed = match command {
+        PubSub::Subscribe(topic) => add(cx, topic, call, asked),
+        PubSub::Unsubscribe(topic) => {
+            remove(cx, topic, names);
+            Ok(())
+        }
+        PubSub::Publish(_) | PubSub::Names(_) | PubSub::Counts(_) => Err(Reply::SYNTAX),
+    };
+    if let Err(error) = changed {
+        cx.shared.hub.clear_soon();
+        refusals::note(cx, name, &error);
+        return answer_all(cx, None, std::iter::once((name, error)));
     }
     cx.session.choices.replies.take();
     cx.session.turn_requests += names.len();
-    Ok(())
+    cx.session.pipeline.note_replies(1, cx.session.out.len() - written);
+    cx.shared.activity.count(name, &Reply::OK);
+}
+
+/// The session's database, whose leader orders its messages. One that does not exist has the default keyspace's id.
+fn own_database(cx: &Context<'_>) -> KeyspaceId {
+    let keyspace = cx.host.table().and_then(|table| table.keyspace(cx.session.choices.database.keyspace()));
+    keyspace.map(|(id, _)| id).unwrap_or_default()
 }
 
 /// Returns a command's reply if it can be written now. Otherwise the reply takes a place in the pipeline, where it
@@ -95,33 +117,38 @@ pub(super) fn unless_deferred_as(
     if !is_awaited && cx.session.pipeline.is_empty() {
         return Some(reply);
     }
-    let (reach, bytes, command) = (Reach::All(1), reply.weight(), name);
-    cx.shared.keys_in_flight += reach.keys();
-    let number = cx.session.pipeline.push(PendingJob {
-        reach,
-        bytes,
-        command,
-        started: cx.now.mono,
-        then,
-        timed: Timed::default(),
-    });
+    let job_id = enqueue(cx, (name, reply.weight()), then, Cue::Given);
     if is_awaited {
         cx.session.subscriber.deferred += 1;
-        cx.shared.hub.defer(JobId { conn: cx.session.conn, number }, reply);
+        cx.shared.hub.defer(job_id, reply);
     } else {
-        cx.session.pipeline.finish(number, Outcome::Reply(reply));
+        cx.session.pipeline.finish(job_id.number, Outcome::Reply(reply));
     }
     None
 }
 
-/// Whether a command is a PUBLISH that may start before earlier commands have their replies. It may if those only wait
-/// for the nodes' answers to pub/sub messages, since the node keeps messages in order.
+/// Gives one of the session's own commands a place in its pipeline.
+fn enqueue(cx: &mut Context<'_>, (command, bytes): About, then: Then, cue: Cue) -> JobId {
+    let (reach, started, timed) = (Reach::All(1), cx.now.mono, Timed::default());
+    cx.shared.keys_in_flight += reach.keys();
+    let pending = PendingJob { reach, bytes, command, started, then, timed, spot: None, cue };
+    JobId { conn: cx.session.conn, number: cx.session.pipeline.push(pending) }
+}
+
+/// Whether a pub/sub command may start before earlier commands have their replies. A PUBLISH may if those only wait
+/// for the nodes' answers to messages, and a change of subscriptions may follow another. The node keeps their order.
 pub(super) fn overlaps(session: &Session, own: Option<Own>) -> bool {
-    matches!(own, Some(Own::PubSub(PubSub::Publish(_))))
-        && session.subscriber.deferred > 0
-        && session.pipeline.room() > 0
-        && session.multi.is_none()
-        && !matches!(session.pipeline.last_then(), Some(Then::Interleaved(_)))
+    let last = session.pipeline.last_then();
+    let may_follow = match own {
+        Some(Own::PubSub(PubSub::Publish(_))) => {
+            session.subscriber.deferred > 0 && !matches!(last, Some(Then::Interleaved(_)))
+        }
+        Some(Own::PubSub(PubSub::Subscribe(_) | PubSub::Unsubscribe(_))) => {
+            matches!(last, Some(Then::Change(..)))
+        }
+        Some(_) | None => false,
+    };
+    may_follow && session.pipeline.room() > 0 && session.multi.is_none()
 }
 
 /// Until when a command that may publish must wait, because of pacing, a backlog or CLIENT PAUSE.
@@ -194,9 +221,9 @@ pub(super) fn without_messages(cx: &mut Context<'_>, reply: Reply) -> Reply {
             && let [Reply::Boolean(is_sharded), Reply::Bulk(channel), Reply::Bulk(payload)] = &words[..]
         {
             let topic = if *is_sharded { Topic::ShardChannel } else { Topic::Channel };
-            let message = publication(cx, topic, channel, payload);
+            cx.shared.hub.end_step();
             // The script has checked the sizes.
-            let _ = cx.shared.hub.publish(message);
+            let _ = publish(cx, topic, channel, payload);
         }
     }
     reply
@@ -217,23 +244,35 @@ fn close_if_isolated(cx: &mut Context<'_>) -> Option<Isolation> {
     Some(why)
 }
 
-/// Makes a client's message, and counts it as published.
-pub(super) fn publication(
+/// Publishes a client's message, and awaits nothing.
+pub(super) fn publish(
     cx: &mut Context<'_>,
     topic: Topic,
     channel: &Bytes,
     payload: &Bytes,
-) -> Publication {
+) -> Result<(), Reply> {
+    let (message, database) = (publication(cx, topic, channel, payload), own_database(cx));
+    cx.shared.hub.publish(message, database)
+}
+
+/// Makes a client's message, and counts it as published.
+fn publication(cx: &mut Context<'_>, topic: Topic, channel: &Bytes, payload: &Bytes) -> Publication {
     let audience = if topic == Topic::ShardChannel { Audience::Shard } else { Audience::All };
     cx.shared.activity.metrics.published += 1;
     Publication { audience, channel: channel.clone(), payload: payload.clone() }
 }
 
-fn add(cx: &mut Context<'_>, topic: Topic, names: &[Bytes]) -> Result<(), Reply> {
+fn add(cx: &mut Context<'_>, topic: Topic, call: &Call, asked: Instant) -> Result<(), Reply> {
+    let names = &call.args[1..];
     // Subscriptions at the sentinel's port get only this node's own messages, so no other node learns of them.
     let is_local = cx.session.is_sentinel;
     if !is_local {
         cx.host.table().ok_or(NOT_JOINED)?;
+        // The rights may have changed while the command has waited for its cue.
+        let is_allowed = |caller: &Caller| sentinel::allows(caller, cx.session, &cx.shared.options, call);
+        if !cx.session.caller.as_deref().is_some_and(is_allowed) {
+            access::refusal(cx.session, &cx.session.choices.database, call).map_or(Ok(()), Err)?;
+        }
         // Many clients ignore an error here, and subscribe again only after a lost connection.
         if let Some(why) = close_if_isolated(cx) {
             return Err(isolated(why));
@@ -250,7 +289,7 @@ fn add(cx: &mut Context<'_>, topic: Topic, names: &[Bytes]) -> Result<(), Reply>
         if is_local {
             cx.session.subscriber.subscriptions.insert(topic, name);
         } else {
-            cx.shared.hub.subscribe(cx.now.mono, cx.session, topic, name);
+            cx.shared.hub.subscribe(asked, cx.now.mono, cx.session, topic, name);
         }
         if is_local || is_for_sentinel(topic, name) {
             cx.shared.switches.listen(cx.now.mono, cx.session.local, cx.session.conn);

@@ -32,19 +32,13 @@ pub(super) struct Subscriptions {
 }
 
 impl Registry {
-    /// Adds a subscription, unless the session has it. Returns the name's bit in the filter.
-    pub(super) fn add(
-        &mut self,
-        (conn, own): (ConnId, &mut Subscriptions),
-        topic: Topic,
-        name: &[u8],
-    ) -> Bit {
-        let bit = Bit::of(topic, name);
+    /// Adds a subscription, unless the session has it.
+    pub(super) fn add(&mut self, (conn, own): (ConnId, &mut Subscriptions), topic: Topic, name: &[u8]) {
         if let Some(name) = own.insert(topic, name) {
+            let bit = Bit::of(topic, &name);
             self.names[topic as usize].entry((bit, name)).or_default().insert(conn);
             bit.put(&mut self.filter, true);
         }
-        bit
     }
 
     /// Removes a subscription, if the session has it. Returns whether the filter has changed.
@@ -86,12 +80,12 @@ impl Registry {
         self.names[topic as usize].len()
     }
 
-    pub(super) fn filter(&self) -> Bytes {
-        if self.names.iter().all(BTreeMap::is_empty) {
-            Bytes::new()
-        } else {
-            Bytes::copy_from_slice(&self.filter)
-        }
+    /// The filter for the present subscriptions, and for those to come that have these bits.
+    pub(super) fn filter(&self, coming: impl Iterator<Item = Bit>) -> Bytes {
+        let has_any = self.names.iter().any(|names| !names.is_empty());
+        let mut filter = if has_any { self.filter.clone() } else { Vec::new() };
+        coming.for_each(|bit| bit.put(&mut filter, true));
+        filter.into()
     }
 }
 

@@ -11,18 +11,14 @@ use gtstore_values::commands::glob;
 #[derive(Debug, Default)]
 pub(in crate::redis::session) struct Subscriber {
     pub(super) subscriptions: Subscriptions,
-    /// When the session made the first of its present subscriptions, and when the latest.
+    /// When the session asked for the first of its present subscriptions, and when the latest took effect.
     pub(super) subscribed: (Instant, Instant),
-    /// Changes of subscriptions or settings that peers have not confirmed yet. The session's output waits for them.
+    /// Changes of settings that peers have not confirmed yet. The session's output waits for them.
     pub(super) unconfirmed: usize,
-    /// The session starts no further request until the peers have confirmed its changes of subscriptions or settings.
+    /// The session starts no further request until the peers have confirmed its changes of settings.
     pub(super) is_held: bool,
     /// How many of the session's replies wait for answers from other nodes.
     pub(super) deferred: usize,
-    /// How many announcements the node had when the session last got bytes, or the outcome of a job.
-    pub(in crate::redis::session) announced: u64,
-    /// That number when the session began to wait for messages, while it waits.
-    pub(super) awaited: Option<u64>,
     /// The session publishes nothing before this time, because a subscriber is behind.
     pub(super) publish_at: Instant,
     /// When the session was given a message, if that was in this turn.

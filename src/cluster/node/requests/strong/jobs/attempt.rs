@@ -463,11 +463,7 @@ impl<'a> Attempt<'a> {
         // state that is not proposed yet.
         let open = match cell.map(|id| (id, &leader.cells[id].state)) {
             Some((_, State::Idle)) | None => None,
-            Some((_, State::Open(_) | State::Flying { is_held: true }))
-                if !self.scope.writes && leader.flights.may_be_passed(&env.base) =>
-            {
-                None
-            }
+            Some((_, State::Open(_) | State::Flying { is_held: true })) if !self.scope.writes => None,
             Some((_, State::Open(open)))
                 if leader.flights.find_draft(Kind::Hold, shard, env) == Some(open.flight)
                     && open.is_basis(env) =>

@@ -30,8 +30,7 @@ impl Leader {
     #[inline(always)]
     pub fn is_chosen(&self, key: HashedKey<'_>, found: &Found, replica: &Replica, base: &Base) -> bool {
         let (cells, accepted) = (&self.cells, replica.accepted(key.shard, found.outline.as_ref()));
-        let passes = |is_held: bool| is_held && self.flights.may_be_passed(base);
-        let is_in_flight = |id| matches!(cells[id].state, State::Flying { is_held } if !passes(is_held));
+        let is_in_flight = |id| matches!(cells[id].state, State::Flying { is_held: false });
         let term = replica.engine.votes(key.shard).promised;
         self.leads.leads_in(term, key.shard, &base.view)
             && (accepted.ballot.term() == term || base.is_planted(Mutant::TrustOwnRegister))

@@ -10,13 +10,11 @@
 
 use super::ids::{CellId, FlightId, JobId};
 use super::job::{Job, Work};
-use crate::base::Base;
 use crate::env::Env;
 use crate::limits::{BATCH_BYTES_MAX, FRAME_BYTES_FULL};
 use crate::requests::strong::redis::waste::Noted;
-use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::types::{Instant, Key, KeyspaceId, SectorId, Shard, WallMs};
-use gtstore_protocol::wire::peer::{Announcement, FrameId};
+use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, SectorId, Shard, WallMs};
+use gtstore_protocol::wire::peer::{FrameId, Spot};
 use gtstore_values::events::Event;
 use slab::Slab;
 use std::collections::BTreeSet;
@@ -41,10 +39,8 @@ pub struct Flight {
     pub sectors: Vec<SectorId>,
     pub cells: Vec<CellId>,
     pub jobs: Vec<JobId>,
-    /// The keyspace notifications to publish if a majority accepts the proposal.
-    pub events: Vec<(Key, Event)>,
-    /// The batches whose senders will then publish messages.
-    pub announcements: Vec<Announcement>,
+    /// What subscribers are to hear if a majority accepts the proposal, in order.
+    pub notices: Vec<Notice>,
     /// For an atomic multi-key proposal: when the background sweep must next scan each sector, because one of the
     /// proposal's keys needs cleanup then.
     pub dues: Vec<(SectorId, u32, WallMs)>,
@@ -70,6 +66,14 @@ pub enum Kind {
     Merge,
 }
 
+#[derive(Debug)]
+pub enum Notice {
+    /// A keyspace notification.
+    Event(Key, Event),
+    /// The messages that a node has for its batch, up to this spot.
+    Parcel(NodeId, Spot),
+}
+
 impl Flights {
     /// The unsent proposal of this kind that still has room for keys of a shard, if there is one.
     #[inline]
@@ -93,8 +97,7 @@ impl Flights {
                 sectors: Vec::new(),
                 cells: Vec::new(),
                 jobs: Vec::new(),
-                events: Vec::new(),
-                announcements: Vec::new(),
+                notices: Vec::new(),
                 dues: Vec::new(),
                 waste: Vec::new(),
                 loans: BTreeSet::new(),
@@ -119,14 +122,6 @@ impl Flights {
     pub fn iter(&self) -> impl Iterator<Item = (FlightId, &Flight)> {
         // `take` stops at the last entry, so that the vacant slots behind it are not scanned.
         self.all.iter().take(self.all.len())
-    }
-
-    /// Whether reads may pass the undecided frames, and get the old values. Their replies could otherwise follow an
-    /// announcement, and so the message that tells of the new values.
-    pub fn may_be_passed(&self, base: &Base) -> bool {
-        !base.listeners.has_any
-            || self.iter().all(|(_, flight)| flight.announcements.is_empty() && flight.events.is_empty())
-            || base.is_planted(Mutant::ReadPastAnnouncement)
     }
 
     /// The bytes of the registers that are drafted or proposed in some keyspaces, and not decided yet.

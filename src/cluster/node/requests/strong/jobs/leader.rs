@@ -2,7 +2,7 @@
 
 use super::call::Arena;
 use super::cell::{Cells, Open, State};
-use super::flight::Flights;
+use super::flight::{Flights, Notice};
 use super::ids::{CellId, FlightId};
 use super::job::{Job, Later, Work};
 use crate::env::Env;
@@ -131,7 +131,7 @@ impl Leader {
     pub fn open(&mut self, id: CellId, flight: FlightId, mut register: Register, is_changed: bool) {
         let (cell, draft) = (&mut self.cells[id], &mut self.flights[flight]);
         if std::mem::take(&mut register.has_expired) {
-            draft.events.push((cell.key.clone(), Event::EXPIRED));
+            draft.notices.push(Notice::Event(cell.key.clone(), Event::EXPIRED));
         }
         if let State::Open(open) = &mut cell.state {
             draft.bytes += if is_changed { register.bytes().saturating_sub(open.bytes) } else { 0 };

@@ -1,7 +1,7 @@
 //! Turns the drafts of [flights](super::flight) into proposals, and advances each flight when it is decided.
 
 use super::cell::State;
-use super::flight::{Flight, Kind};
+use super::flight::{Flight, Kind, Notice};
 use super::ids::{FlightId, JobId};
 use super::leader::Leader;
 use crate::env::Env;
@@ -53,11 +53,9 @@ impl Leader {
         } else if self.flights[id].kind != Kind::Confirm {
             env.miss_bypassed_peers();
         }
-        if !self.flights[id].events.is_empty() {
-            self.pass_events(id, decision, env);
+        if !self.flights[id].notices.is_empty() {
+            self.pass_notices(id, decision, env);
         }
-        let announcements = std::mem::take(&mut self.flights[id].announcements);
-        announcements.into_iter().filter(|_| decision.is_carried()).for_each(|it| env.announce(it));
         let Flight { kind, keyspace, frame, ref mut cells, ref mut jobs, .. } = self.flights[id];
         let jobs = std::mem::take(jobs);
         let wakes = kind == Kind::Hold || !env.is_planted(Mutant::WakeOnlyByFrames);
@@ -121,21 +119,27 @@ impl Leader {
         env.replica.voter.voted_in.insert(keyspace);
     }
 
-    /// Publishes the keyspace notifications of the changes that are now committed. A change that has failed may still
-    /// be chosen in a later term, without its notifications, so their subscribers are closed.
-    fn pass_events(&mut self, id: FlightId, decision: &Decision, env: &mut Env) {
-        let Flight { kind, keyspace, ref mut events, .. } = self.flights[id];
+    /// Announces the messages and keyspace notifications of the changes that are now committed. A change that has
+    /// failed may still be chosen in a later term, without its notifications, so their subscribers are closed.
+    fn pass_notices(&mut self, id: FlightId, decision: &Decision, env: &mut Env) {
+        let Flight { kind, keyspace, ref mut notices, .. } = self.flights[id];
         let Some(table) = env.table().cloned() else { return };
-        for (key, event) in std::mem::take(events) {
+        for notice in std::mem::take(notices) {
+            let (key, event) = match notice {
+                Notice::Event(key, event) => (key, event),
+                Notice::Parcel(sender, last) => {
+                    if decision.is_carried() {
+                        env.announce(sender, last);
+                    }
+                    continue;
+                }
+            };
             let is_committed = decision.is_carried()
                 || (kind == Kind::Accept && !decision.has_failed_in(table.sector_of(&key)))
                 || env.is_planted(Mutant::NotifyUndecided);
             env.traffic.keys.expired += u64::from(is_committed && event == Event::EXPIRED);
             match env.base.classes.sends(event) {
-                true if is_committed => {
-                    env.base.events.push((keyspace, key, event));
-                    env.announce_events();
-                }
+                true if is_committed => env.publish_event(keyspace, key, event),
                 true => env.base.has_lost_events = !env.is_planted(Mutant::DropEventsInSilence),
                 false => {}
             }

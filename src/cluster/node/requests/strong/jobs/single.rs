@@ -115,9 +115,7 @@ impl Leader {
             {
                 Ok(Basis::Draft { cell, flight: open.flight })
             }
-            State::Flying { is_held: true } if passes_frames() && self.flights.may_be_passed(&env.base) => {
-                Ok(Basis::BesideHeldFrame(cell))
-            }
+            State::Flying { is_held: true } if passes_frames() => Ok(Basis::BesideHeldFrame(cell)),
             State::Open(_) | State::Loading(_) | State::Flying { .. } => Err(Later::Cell(cell)),
         }
     }

@@ -9,12 +9,15 @@ use super::long::long_limits;
 use crate::env::Env;
 use crate::limits::PROPOSED_COPIES;
 use crate::requests::strong::jobs::attempt::{Asked, Attempt, Reached, Scope};
+use crate::requests::strong::jobs::flight::Notice;
 use crate::requests::strong::jobs::job::{Job, JobParts, Later, Work};
 use crate::requests::strong::jobs::leader::{Leader, Needs, RunResult, wait_for_time};
 use crate::space::{Verdict, Write};
 use gtstore_engine::HashedKey;
 use gtstore_protocol::mutant::Mutant;
-use gtstore_protocol::wire::peer::Announcement;
+use gtstore_protocol::types::NodeId;
+use gtstore_protocol::wire::peer::{Point, Spot};
+use gtstore_values::events::KeyEvent;
 use gtstore_values::limits::REDIS_RUNS_BYTES;
 use gtstore_values::register::{Ran, Rules, reply_key};
 use gtstore_values::runs::{BatchKey, sender_of};
@@ -55,6 +58,8 @@ impl Leader {
         }
         call.batch.iter_mut().for_each(|batch| batch.start_timing(env.base.options.command_clock));
         let (Some(batch), Some(operation)) = (&call.batch, &call.operation) else { return Err(Later::Never) };
+        let sender = || sender_of(address).map(|(sender, _)| sender);
+        let whole = Spot { batch: batch.seed(), point: Point::END };
         if let Some(sectors) = batch.counted_sectors().filter(|_| !writes) {
             let (counted, sectors) = self.count_keys(&sectors, scope.home, rules, env)?;
             call.keep(Ran::Replied { replies: counted.encoded(), is_new: false }, rules);
@@ -66,6 +71,9 @@ impl Leader {
             return Ok(Needs::Confirmation(sectors));
         }
         if !writes && let Some((replies, sectors)) = self.answer_gets(batch, scope.home, rules, env) {
+            if let Some(sender) = batch.is_announced().then(sender).flatten() {
+                env.announce(sender, whole);
+            }
             let timings = call.stop_timing(address, env);
             call.keep_timed(replies, timings, rules, env);
             return Ok(Needs::Confirmation(sectors));
@@ -101,7 +109,7 @@ impl Leader {
         let held = keys.iter().map(|used| used.as_ref().map(|used| used.register.held())).collect();
         keys.resize_with(batch.keys().len(), || None);
         let (setting, listing) = (rules.setting(writes), Listing::new(scope, call.precheck));
-        env.base.listeners.is_heard.set(false);
+        env.base.listeners.has_published.set(false);
         let ran = match batch.reaches() {
             true => attempt.with_any_key(
                 &mut reached,
@@ -112,8 +120,8 @@ impl Leader {
             ),
             false => attempt.with_pages(env, |page_cache| batch.run(held, setting, Some(page_cache))),
         };
-        let is_heard = env.base.listeners.is_heard.get();
-        if is_heard {
+        let has_published = env.base.listeners.has_published.get();
+        if has_published {
             call.questions.end = env.base.listeners.next_question();
         }
         call.is_cold |= ran.is_err();
@@ -153,10 +161,11 @@ impl Leader {
             env.note_use(used.shard, used.key());
         }
         let may_skip_receipt = call.is_only_copy && !call.may_be_applied && !batch.pops() && fits;
+        let is_like_read = writes && may_skip_receipt && attempt.is_like_read(keys.iter().flatten(), env);
+        let sender = (batch.is_announced() || has_published).then(sender).flatten();
+        let events = sender.map(|_| std::mem::take(&mut attempt.pages.events)).unwrap_or_default();
         let mut needs = match own {
-            Some(own) if may_skip_receipt && attempt.is_like_read(keys.iter().flatten(), env) => {
-                attempt.commit_nothing(own, keys.iter().flatten(), env)
-            }
+            Some(own) if is_like_read => attempt.commit_nothing(own, keys.iter().flatten(), env),
             Some(mut own) => {
                 own.register.keep_batch(operation, ran.replies.kept.clone(), rules);
                 if let Some(kept) = own.register.reply_register(operation, &ran.replies.kept, rules) {
@@ -168,11 +177,13 @@ impl Leader {
             }
             None => attempt.confirm(keys.iter().flatten()),
         };
-        if (batch.has_messages() || is_heard)
-            && env.base.listeners.has_any
-            && let (&Needs::Flight(flight), Some((sender, _))) = (&needs, sender_of(address))
-        {
-            self.flights[flight].announcements.push(Announcement { sender, batch: batch.seed() });
+        // A change takes effect when it is chosen. A batch without one has seen only what is chosen by now.
+        match (sender, &needs) {
+            (Some(sender), &Needs::Flight(flight)) if !is_like_read => {
+                interleave(&mut self.flights[flight].notices, sender, whole, events, env);
+            }
+            (Some(sender), _) => env.announce(sender, whole),
+            (None, _) => {}
         }
         listing.cover(&mut needs, self, env);
         quiet.into_iter().for_each(|(key, from, to)| self.quiet_versions.note(key, from, to, env));
@@ -182,6 +193,19 @@ impl Leader {
         call.keep_timed(ran.replies.all, timings, rules, env);
         Ok(needs)
     }
+}
+
+/// Adds the notices of an announced batch: its keyspace notifications, and a parcel for the messages around each.
+fn interleave(notices: &mut Vec<Notice>, sender: NodeId, whole: Spot, events: Vec<KeyEvent>, env: &Env) {
+    let mut announced = None;
+    for KeyEvent { key, event, point } in events {
+        let is_new = env.base.classes.sends(event) && announced.replace(point) != Some(point);
+        if is_new && !env.is_planted(Mutant::EventsBeforeMessages) {
+            notices.push(Notice::Parcel(sender, Spot { point, ..whole }));
+        }
+        notices.push(Notice::Event(key, event));
+    }
+    notices.push(Notice::Parcel(sender, whole));
 }
 
 fn asked(BatchKey { key, hash, access }: &BatchKey) -> Asked<'_> {

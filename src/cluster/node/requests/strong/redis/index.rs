@@ -73,7 +73,7 @@ impl Listing {
             return Err(Later::Precheck);
         }
         // A read comes before the frames in flight, which are not stored yet. A write must follow them.
-        let undecided = if writes || !leader.flights.may_be_passed(&env.base) {
+        let undecided = if writes {
             let mut cells = leader.cells.iter().filter(|(_, cell)| cell.shard.0 == home.0 && !cell.is_idle());
             cells.find(|(_, cell)| !is_reserved(&cell.key)).map(|(id, _)| id)
         } else {

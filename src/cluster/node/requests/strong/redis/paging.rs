@@ -7,6 +7,7 @@ use crate::env::Env;
 use crate::limits::JOB_LOADS_MAX;
 use crate::requests::strong::jobs::cell::State;
 use crate::requests::strong::jobs::flight::Kind;
+use crate::requests::strong::jobs::flight::Notice;
 use crate::requests::strong::jobs::ids::FlightId;
 use crate::requests::strong::jobs::job::Later;
 use crate::requests::strong::jobs::latest::{Miss, Reader, Reads};
@@ -16,7 +17,7 @@ use gtstore_engine::HashedKey;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::types::{Key, KeyspaceId, Shard, Term};
 use gtstore_protocol::wire::peer::Address;
-use gtstore_values::events::{Event, Journal};
+use gtstore_values::events::{Journal, KeyEvent};
 use gtstore_values::loans::parse_key;
 use gtstore_values::mirror::Memory;
 use gtstore_values::pages::{Page, PageCache, PageName, Pages};
@@ -35,7 +36,7 @@ pub struct PageChanges {
     /// The internal key that keeps long replies for a retry. Like a page, it must change atomically with the job's key.
     replies: Option<Box<ReplyRegister>>,
     /// The keyspace notifications that the job's commands have raised.
-    pub events: Vec<(Key, Event)>,
+    pub events: Vec<KeyEvent>,
 }
 
 #[derive(Debug)]
@@ -168,7 +169,9 @@ impl Leader {
     /// Adds changed pages to the unsent proposal that has their collections' keys.
     pub fn open_pages(&mut self, changes: PageChanges, flight: FlightId, rules: &Rules, env: &Env) {
         if !changes.events.is_empty() {
-            self.flights[flight].events.extend(changes.events);
+            self.flights[flight]
+                .notices
+                .extend(changes.events.into_iter().map(|it| Notice::Event(it.key, it.event)));
         }
         for ChangedPage { shard, key, page } in changes.pages {
             if !key.starts_with(Address::LOAN_PREFIX) {
