@@ -66,6 +66,7 @@ impl Http {
     /// One request and its answer. `lines` are further headers, each with its end.
     ///
     /// Like a pool of connections, it first replaces one that was closed while idle, as by a node without a majority.
+    /// Such a node may also close it just as the request arrives, so a GET is then sent again.
     pub fn ask(&mut self, method: &str, target: &str, lines: &str, body: &[u8]) -> Answer {
         let socket = self.stream.get_ref();
         socket.set_nonblocking(true).unwrap();
@@ -74,7 +75,14 @@ impl Http {
         if is_closed {
             *self = Self::to(&self.addr);
         }
-        self.try_ask(method, target, lines, body).unwrap()
+        let answer = self.try_ask(method, target, lines, body);
+        answer.unwrap_or_else(|| {
+            assert_eq!(method, "GET", "the server has closed the connection");
+            crate::common::wait_until("an answer", || {
+                *self = Self::to(&self.addr);
+                self.try_ask(method, target, lines, body)
+            })
+        })
     }
 
     /// The same on this very connection, unless the other side closes the connection.
