@@ -239,10 +239,14 @@ impl Run {
 
     /// Has all caches read all keys, and checks that they can keep them.
     fn fill(&mut self) -> Result<(), String> {
+        // A cache that has not yet heard of the last write would not read that key, and would then lose it.
+        self.pass(STALE_MS)?;
         self.read(1);
         self.pass(STALE_MS)?;
-        // The first read may itself rewrite a key, as after an election, and so invalidate it.
-        self.read(1);
+        // A read may itself rewrite a key, as after an election. BCAST tells of that too, so such a client reads again.
+        for cache in self.caches.iter_mut().filter(|cache| cache.mode.contains("BCAST")) {
+            KEYS.into_iter().for_each(|key| cache.read(key, &mut self.stage));
+        }
         self.pass(STALE_MS)?;
         // The hash is exempt, since it is not cached just after one of its fields has expired.
         let lacks = |cache: &&Cache| KEYS.iter().any(|&key| key != HASH && !cache.values.contains_key(key));
