@@ -577,7 +577,10 @@ impl Node {
                 self.requests.on(id, event, &mut self.env);
                 self.upkeep.anti_entropy.collect_gaps(&mut self.env);
             }
-            Owner::Strong => self.requests.strong.on(id, event, &mut self.env),
+            Owner::Strong => {
+                self.requests.strong.on(id, event, &mut self.env);
+                self.upkeep.anti_entropy.hurry_if_awaited(&mut self.env);
+            }
             Owner::Transactions => self.requests.on_transaction(id, &event, &mut self.env),
             Owner::Replica => self.env.replica.on(id, event, &mut self.env.base),
             Owner::Upkeep(task) => self.upkeep.on(task, id, event, &mut self.env),

@@ -478,6 +478,12 @@ pub(crate) const LOCK_WAIT_ROUNDS: u64 = 3;
 /// How long the background sweep over strong shards skips a keyspace that needed no work at its last pass, in
 /// milliseconds. A Paxos vote by this node in the keyspace ends the pause early.
 pub(crate) const STRONG_REST_MS: u64 = 30_000;
+/// Least time between two comparisons of a shard's copies for requests that need its checkpoint, in milliseconds.
+/// Anti-entropy makes no pauses for twice as long after each.
+pub(crate) const HURRIED_COMPARE_MS: u64 = 50;
+/// Most shards whose copies are compared for one attempt at such a request. Anti-entropy repairs shards in their order,
+/// and comparing the later ones would only slow it down.
+pub(crate) const HURRIED_SHARDS_MAX: usize = 64;
 /// Least time between two checks of the deadlines and pauses of all strong requests, in milliseconds.
 pub(crate) const QUEUE_LOOK_MS: u64 = 4;
 /// How long a leader takes an owner to have no room for further keys, once its refusal has made a proposal fail. The

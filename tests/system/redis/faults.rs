@@ -171,7 +171,5 @@ fn values_do_not_return_with_a_node_that_has_missed_their_flush() {
     cluster.settle();
     cluster.nodes[0].kill();
     let mut returned = Client::of(&mut cluster.nodes[2]);
-    // KEYS is refused until the stale copy is repaired. Its first answer must be right.
-    let keys = wait_until("an answer", || Some(returned.ask("KEYS *")).filter(|it| !it.starts_with('-')));
-    assert_eq!([keys, returned.ask("GET k1")], ["[\"new\"]", "nil"]);
+    assert_eq!(pipeline(&mut returned, &["KEYS *", "GET k1"]), ["[\"new\"]", "nil"]);
 }

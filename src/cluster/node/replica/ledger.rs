@@ -11,6 +11,8 @@ pub struct Ledger {
     engine_bytes: u64,
     /// Other owners' shards that lack a write for which no hint is kept, until anti-entropy takes them from this list.
     pub unhinted: Vec<(NodeId, Shard)>,
+    /// Set when a request needs equal copies of a shard, until anti-entropy takes note.
+    pub is_repair_awaited: bool,
 }
 
 /// The counts of the hints for one node. `missed`, `delivered` and `dropped` count since this process started.

@@ -22,11 +22,9 @@ const PAGE_STEPS: usize = 500_000;
 /// The work of one key that a count must look at.
 const COUNTED_KEY_STEPS: usize = 60;
 
-/// Unlike the errors of other limits, this one does not bring a long step about. The manager is asked first.
-const TOO_MANY_TO_FLUSH: Reply = Reply::fixed_error(
-    "ERR too large for one atomic step: only the manager can flush so many keys, and it has not; no key was deleted; \
-     see `gtstore health`",
-);
+/// The error of a step that has found [its index unrepaired](KeyIndex::is_unrepaired).
+pub const UNREPAIRED: &str = "TRYAGAIN the database's leader is new, and cannot list all keys until the owners' copies \
+     are repaired; nothing was changed; SCAN works meanwhile; see `gtstore health` if this lasts";
 
 /// The keys of a database at the instant of a step. A method returns `None` if the commands cannot run here and now.
 pub trait KeyIndex {
@@ -35,6 +33,9 @@ pub trait KeyIndex {
 
     /// Counts the keys. It leaves the sectors for `later` that would have it walk more than `looks` keys.
     fn count(&self, looks: &mut usize) -> Option<Counted>;
+
+    /// Whether a method has returned `None` because the leader may lack writes of an earlier term.
+    fn is_unrepaired(&self) -> bool;
 
     /// The cluster's number of sectors.
     fn sectors(&self) -> usize;
@@ -71,7 +72,11 @@ fn flush(view: &mut View<'_>) -> Outcome {
         return Err(view.lister().err().unwrap_or(Reply::SYNTAX));
     };
     if keys.len() > keys_max {
-        return Err(TOO_MANY_TO_FLUSH);
+        // Unlike the errors of other limits, this one does not bring a long step about. The manager is asked first.
+        return Err(Reply::error(format!(
+            "ERR too large for one atomic step: a flush of more than {keys_max} keys needs the manager, which has not \
+             carried it out; no key was deleted; see `gtstore health`"
+        )));
     }
     for key in keys {
         let key = if key.is_empty() { Bytes::from_static(EMPTY_KEY) } else { key };

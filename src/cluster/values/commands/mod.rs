@@ -38,7 +38,7 @@ mod work;
 
 pub use super::kind::Kind;
 pub use awaited::count_awaited;
-pub use database::{KeyIndex, filter_of};
+pub use database::{KeyIndex, UNREPAIRED, filter_of};
 pub use keys::wait;
 pub use listed::{Lack, Lister, Listings};
 pub(super) use numbers::add_integers;

@@ -12,8 +12,8 @@ use super::progress::Collector;
 use super::scatter::versions;
 use crate::call::{Access, Call};
 use crate::commands::{
-    KEYSPACE_FULL, Kind, Lack, Listings, Stored, TOO_MANY_PAGES, TOO_MUCH_WRITTEN, View, add_integers,
-    integer, is_over_budget, reply_too_large,
+    KEYSPACE_FULL, KeyIndex, Kind, Lack, Listings, Stored, TOO_MANY_PAGES, TOO_MUCH_WRITTEN, UNREPAIRED,
+    View, add_integers, integer, is_over_budget, reply_too_large,
 };
 use crate::events::{Event, Journal};
 use crate::footprint::TOO_MUCH_MEMORY;
@@ -535,7 +535,12 @@ impl<'a> State<'a> {
         if refusal.is_some() || is_full {
             before.into_iter().for_each(|(page_cache, mark, _)| page_cache.undo(mark));
             return match refusal {
-                _ if is_barred => Err(if is_behind { Stop::Full } else { Stop::Barred }),
+                _ if is_barred && is_behind => Err(Stop::Full),
+                _ if is_barred => {
+                    let is_unrepaired = outside.and_then(|it| it.index).is_some_and(KeyIndex::is_unrepaired);
+                    self.refusal = is_unrepaired.then_some(Reply::fixed_error(UNREPAIRED));
+                    Err(Stop::Barred)
+                }
                 // The limit's error is final, since running the commands at another node would only cost as much again.
                 Some(error) if (others.is_some() || error == TOO_MUCH_MEMORY) && !is_full => {
                     self.replies.discard();

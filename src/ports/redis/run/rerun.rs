@@ -1,7 +1,8 @@
 //! The task for commands that only a single leader can execute. Their keys have the same owners, and they read or
 //! change more than a transaction holds, or they list the keys of a database that is kept together.
 //!
-//! It retries while a key is locked or moving, or the cluster's time is not known. Exceeding a limit is a final error.
+//! It retries while a key is locked or moving, a new leader is being repaired, or the cluster's time is not known.
+//! Exceeding a limit is a final error.
 
 use super::ask::Answer;
 use super::batches::is_one_run;
@@ -14,6 +15,7 @@ use gtstore_protocol::limits::REDIS_RETRY_MS;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Level;
 use gtstore_protocol::types::SectorId;
+use gtstore_values::commands::UNREPAIRED;
 use gtstore_values::reply::{Fate, Reply};
 use gtstore_values::runs::Commands;
 
@@ -27,16 +29,20 @@ pub(super) struct Rerun {
 
 impl Task for Rerun {
     fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
-        match answers.map_err(refusal)?.pop() {
-            None => Ok(Next::LastRun(self.database.clone(), self.commands())),
-            Some(Answer::Run(Some(error))) if error.fate() == Some(Fate::Refused) => {
-                Err(self.work.discarded(error))
+        let obstacle = match answers.map_err(refusal)?.pop() {
+            None => return Ok(Next::LastRun(self.database.clone(), self.commands())),
+            Some(Answer::Run(Some(error))) if error == Reply::fixed_error(UNREPAIRED) => {
+                Fate::Transient.fixed_error(UNREPAIRED)
             }
-            Some(Answer::Run(Some(reply))) => Ok(Next::Done(reply)),
-            Some(Answer::Run(None)) if cx.age_ms < REDIS_RETRY_MS => Ok(Next::Pause(REDIS_PAUSE_MS_MAX)),
-            Some(Answer::Run(None)) => Err(if cx.local.time.is_some() { UNUSABLE } else { NO_TIME }),
-            Some(Answer::Data(_) | Answer::Page(_) | Answer::Flushed(_)) => Err(UNEXPECTED),
-        }
+            Some(Answer::Run(Some(error))) if error.fate() == Some(Fate::Refused) => {
+                return Err(self.work.discarded(error));
+            }
+            Some(Answer::Run(Some(reply))) => return Ok(Next::Done(reply)),
+            Some(Answer::Run(None)) if cx.local.time.is_some() => UNUSABLE,
+            Some(Answer::Run(None)) => NO_TIME,
+            Some(Answer::Data(_) | Answer::Page(_) | Answer::Flushed(_)) => return Err(UNEXPECTED),
+        };
+        if cx.age_ms < REDIS_RETRY_MS { Ok(Next::Pause(REDIS_PAUSE_MS_MAX)) } else { Err(obstacle) }
     }
 }
 

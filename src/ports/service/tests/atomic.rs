@@ -8,6 +8,7 @@ use gtstore_protocol::mutant::{Mutant, Planted};
 use gtstore_protocol::ring::{Edit, KeyspaceLimits, WhenFull};
 use gtstore_protocol::types::{KeyspaceId, SectorId};
 use gtstore_protocol::wire::peer::Motion;
+use gtstore_values::commands::UNREPAIRED;
 use std::collections::BTreeSet;
 
 /// More keys than a transaction may have.
@@ -271,6 +272,47 @@ fn a_script_lists_the_key_that_its_pipeline_has_just_set() {
         stage.pass(100);
         stage.heard(client)
     });
+}
+
+/// Kills the leader just after it has written 100 keys, which the owner `stale` has missed.
+fn fail_over(stale: u32) -> Stage {
+    let mut stage = stage(Planted::NONE);
+    stage.cluster.drops_requests.insert((1, stale));
+    assert_eq!(heard_soon(&mut stage, &[&on_keys("MSET", 100, " v"), "SET key:0 w"]), "+OK");
+    stage.cluster.kill(1);
+    stage
+}
+
+#[test]
+fn all_keys_are_listed_soon_after_a_failover_to_unequal_copies() {
+    let count = "EVAL return(#redis.call('keys','*')) 0";
+    let cases = [("DBSIZE", ":100"), ("KEYS key:77", "*1 key:77"), (count, ":100"), ("FLUSHDB", "+OK")];
+    for (stale, (command, reply)) in [2, 3].into_iter().flat_map(|stale| cases.map(|case| (stale, case))) {
+        let mut stage = fail_over(stale);
+        assert_eq!(run(&mut stage, "GET key:0"), "w");
+        let client = start(&mut stage, 3, command);
+        stage.pass(400);
+        assert_eq!(stage.heard(client), reply, "{command}, with node {stale} stale");
+        assert_eq!(run(&mut stage, "EXISTS key:0 key:99"), if command == "FLUSHDB" { ":0" } else { ":2" });
+    }
+}
+
+#[test]
+fn a_listing_that_lacks_a_repair_says_so_and_holds_up_no_other_client() {
+    let mut stage = fail_over(2);
+    stage.cluster.repairs = false;
+    assert_eq!(run(&mut stage, "GET key:0"), "w");
+    let [keys, script, flush, get, set] =
+        ["KEYS *", "EVAL return(redis.call('dbsize')) 0", "FLUSHDB", "GET key:0", "MSET a 1 b 1"]
+            .map(|command| start(&mut stage, 2, command));
+    stage.pass(100);
+    assert_eq!([get, set].map(|client| stage.heard(client)), ["w", "+OK"]);
+    assert_eq!(
+        [keys, script, flush].map(|client| stage.next(client)),
+        [(); 3].map(|()| format!("-{UNREPAIRED}"))
+    );
+    stage.cluster.repairs = true;
+    assert_eq!(run(&mut stage, "DBSIZE"), ":102");
 }
 
 /// The reply to an EXEC that watches a stream with many entries. `before` runs before the WATCH, and `act` after it.

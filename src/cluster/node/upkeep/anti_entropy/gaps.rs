@@ -64,6 +64,11 @@ impl Gaps {
         self.again_at.insert(exchange.peer, now.after_ms(pause_ms));
     }
 
+    /// Lets the next exchange with any owner begin at once.
+    pub(super) fn end_pauses(&mut self) {
+        self.again_at.clear();
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.lacking.is_empty()
     }

@@ -24,7 +24,7 @@ pub use sums::shared_sums;
 use super::restored;
 use super::transfer::Transfers;
 use crate::env::Env;
-use crate::limits::{COMPARE_RETRY_MS, COMPARE_STEP_MS};
+use crate::limits::{COMPARE_RETRY_MS, COMPARE_STEP_MS, HURRIED_COMPARE_MS};
 use crate::pending::{Event, RowId};
 use exchange::{Exchange, Progress, can_compare};
 use gaps::Gaps;
@@ -45,6 +45,8 @@ const BUSY_MS: u64 = 50;
 pub struct AntiEntropy {
     look_at: Instant,
     last_step_at: Instant,
+    /// Until this time an exchange makes no pause between its steps, because a request needs the repair.
+    hurried_until: Instant,
     running: Option<(Exchange, Purpose)>,
     repair: Repair,
     rebuild: Rebuild,
@@ -127,6 +129,16 @@ impl AntiEntropy {
                 self.look_within(COMPARE_RETRY_MS, env);
             }
             self.gaps.add(owner, shard);
+        }
+    }
+
+    /// Repairs the known gaps at once, if a request needs that.
+    #[inline]
+    pub fn hurry_if_awaited(&mut self, env: &mut Env) {
+        if std::mem::take(&mut env.replica.ledger.is_repair_awaited) {
+            self.collect_gaps(env);
+            self.gaps.end_pauses();
+            (self.look_at, self.hurried_until) = (env.now(), env.now().after_ms(2 * HURRIED_COMPARE_MS));
         }
     }
 
@@ -236,6 +248,7 @@ impl AntiEntropy {
     fn follow(&mut self, progress: Progress, env: &mut Env) -> u64 {
         match progress {
             Progress::Waiting => COMPARE_RETRY_MS,
+            Progress::Ready if env.now() < self.hurried_until => 0,
             Progress::Ready => COMPARE_STEP_MS,
             Progress::Ended => {
                 self.end_exchange(env);

@@ -17,7 +17,7 @@ use super::lease::{Lease, Leasing};
 use super::round::Rounds;
 use crate::env::Env;
 use crate::io::Lane;
-use crate::limits::{ELECTION_PAUSE_MS, ELECTION_PAUSE_ROUNDS};
+use crate::limits::{ELECTION_PAUSE_MS, ELECTION_PAUSE_ROUNDS, HURRIED_COMPARE_MS};
 use crate::view::View;
 use gtstore_engine::Votes;
 use gtstore_engine::shard_map::ShardMap;
@@ -71,6 +71,8 @@ pub struct Lead {
     failures: u32,
     /// When the last term failed.
     failed_at: Instant,
+    /// The earliest time at which a request may have the copies compared again.
+    hurry_at: Instant,
     pub dead: DeadKeys,
     pub(super) lease: Lease,
     /// Owners that have asked for a checkpoint.
@@ -291,6 +293,7 @@ impl Lead {
             phase: Phase::Following(Instant(0)),
             failures: 0,
             failed_at: Instant(0),
+            hurry_at: Instant(0),
             dead: DeadKeys::default(),
             lease: Lease::default(),
             requesters: Vec::new(),
@@ -369,6 +372,16 @@ impl Lead {
             let unfinished = rounds.frames.of(self.place.shard()).map(|frame| Ballot(frame.ballot.0 - 1));
             let (settled, root) = (unfinished.fold(self.ballot, Ballot::min), self.root_to_compare(env));
             self.propose(Motion::Compare { root, settled }, Proposer::Lead, rounds, env);
+        }
+    }
+
+    /// Seeks the term's first checkpoint ahead of the sweep, because a request needs it. The copies are compared, and
+    /// anti-entropy repairs them at full speed.
+    pub fn hurry(&mut self, rounds: &mut Rounds, env: &mut Env) {
+        if self.hurry_at <= env.now() {
+            self.hurry_at = env.now().after_ms(HURRIED_COMPARE_MS);
+            env.replica.ledger.is_repair_awaited = true;
+            self.tend(None, rounds, env);
         }
     }
 

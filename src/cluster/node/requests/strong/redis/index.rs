@@ -4,10 +4,12 @@
 //! ```text
 //! every sector has a checkpoint --> a write: all terms are confirmed --> no key is undecided --> the index is right
 //! ```
-//! A step that must wait for one of these is abandoned, and runs again from its start.
+//! A step that must wait for one of these is abandoned, and runs again from its start. It does not wait for a repair,
+//! which would hold up the other clients of its batch. The client's node sends it again instead.
 
 use super::paging::SharedSource;
 use crate::env::Env;
+use crate::limits::HURRIED_SHARDS_MAX;
 use crate::requests::strong::jobs::attempt::Scope;
 use crate::requests::strong::jobs::call::Precheck;
 use crate::requests::strong::jobs::job::Later;
@@ -25,8 +27,19 @@ use std::cell::OnceCell;
 pub struct Listing {
     scope: Scope,
     precheck: Precheck,
-    /// Whether the index has the keys. It is set when a command first asks.
-    is_right: OnceCell<bool>,
+    /// It is set when a command first asks.
+    state: OnceCell<State>,
+}
+
+/// Whether the index can be used.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum State {
+    /// It has just the keys that exist, apart from those with a lock or a lease.
+    Right,
+    /// Some sector gets no checkpoint until the owners' copies are equal.
+    Unrepaired,
+    /// The attempt must wait, or this node does not serve all sectors.
+    Unusable,
 }
 
 /// The leader's index, as the commands of a batch see it.
@@ -48,25 +61,25 @@ pub fn all_sectors(env: &Env) -> Sectors {
 
 impl Listing {
     pub fn new(scope: Scope, precheck: Precheck) -> Self {
-        Self { scope, precheck, is_right: OnceCell::new() }
+        Self { scope, precheck, state: OnceCell::new() }
     }
 
     /// Has a batch that has listed keys depend on the terms of all sectors. Another leader may have added a key to any.
     #[inline]
     pub fn cover(&self, needs: &mut Needs, leader: &mut Leader, env: &Env) {
         match needs {
-            _ if self.is_right.get() != Some(&true) => {}
+            _ if self.state.get() != Some(&State::Right) => {}
             Needs::Flight(flight) => leader.flights[*flight].sectors.extend(all_sectors(env)),
             Needs::Confirmation(sectors) => *sectors = all_sectors(env),
             Needs::Nothing => {}
         }
     }
 
-    /// Whether the index has just the keys that exist, apart from those with a lock or a lease.
-    fn check(&self, leader: &mut Leader, env: &mut Env) -> Result<bool, Later> {
+    fn check(&self, leader: &mut Leader, env: &mut Env) -> Result<State, Later> {
         let Scope { home, writes, .. } = self.scope;
-        if !leader.await_checkpoints(home, env)? {
-            return Ok(false);
+        let state = leader.seek_checkpoints(home, env)?;
+        if state != State::Right {
+            return Ok(state);
         }
         // A later leader may adopt the frame although it has failed, and checks only the keys that the frame names.
         if writes && self.precheck != Precheck::Passed && !env.is_planted(Mutant::ListUnconfirmed) {
@@ -83,23 +96,32 @@ impl Listing {
         };
         undecided
             .filter(|_| !env.is_planted(Mutant::ListPastWrites))
-            .map_or(Ok(true), |id| Err(Later::Cell(id)))
+            .map_or(Ok(State::Right), |id| Err(Later::Cell(id)))
     }
 }
 
 impl Leader {
-    /// Waits until this node has every chosen write of a keyspace. Returns false if no wait can bring that about.
-    fn await_checkpoints(&mut self, home: Shard, env: &mut Env) -> Result<bool, Later> {
+    /// Has each sector of a keyspace get a checkpoint, after which this node has every chosen write.
+    fn seek_checkpoints(&mut self, home: Shard, env: &mut Env) -> Result<State, Later> {
         let (knows, mut unknown) = (self.leads.knows_all_keys(home, env), all_sectors(env));
         unknown.retain(|sector| !knows(*sector));
         drop(knows);
         let group_of = |sector: SectorId| env.base.view.route_of((home.0, sector)).group;
         if env.refuses_any(home.0) || unknown.iter().any(|&sector| group_of(sector) != group_of(home.1)) {
-            return Ok(false);
+            return Ok(State::Unusable);
         }
-        // All elections begin at once. A sector that is led already gets its checkpoint from the sweep.
-        let waits: Vec<_> = unknown.iter().filter_map(|&it| self.stand((home.0, it), env).err()).collect();
-        if unknown.is_empty() { Ok(true) } else { Err(waits.into_iter().next().unwrap_or(Later::Pause)) }
+        // All elections begin at once. A sector that is led without a checkpoint has had copies that differ.
+        let (mut unequal, mut wait) = (Vec::new(), None);
+        for shard in unknown.into_iter().map(|sector| (home.0, sector)) {
+            match self.stand(shard, env) {
+                Ok(_) => unequal.push(shard),
+                Err(later) => wait = wait.or(Some(later)),
+            }
+        }
+        for &shard in unequal.iter().take(HURRIED_SHARDS_MAX) {
+            self.leads.of(shard, env).hurry(&mut self.rounds, env);
+        }
+        if unequal.is_empty() { wait.map_or(Ok(State::Right), Err) } else { Ok(State::Unrepaired) }
     }
 }
 
@@ -110,8 +132,9 @@ impl Index<'_, '_> {
         let mut wait = |later: Later| {
             source.later.get_or_insert(later);
         };
-        let check = || self.listing.check(source.leader, source.env).map_err(&mut wait) == Ok(true);
-        let is_right = *self.listing.is_right.get_or_init(check);
+        let check =
+            || self.listing.check(source.leader, source.env).map_err(&mut wait).unwrap_or(State::Unusable);
+        let is_right = *self.listing.state.get_or_init(check) == State::Right;
         is_right.then(|| read(source.leader, source.env).map_err(wait).ok())?
     }
 }
@@ -139,6 +162,10 @@ impl KeyIndex for Index<'_, '_> {
             }
             Ok(counted)
         })
+    }
+
+    fn is_unrepaired(&self) -> bool {
+        self.listing.state.get() == Some(&State::Unrepaired)
     }
 
     fn sectors(&self) -> usize {
