@@ -189,6 +189,9 @@ fn what_gtstore_does_not_measure_is_refused_with_the_way_that_works() {
     let maxclients = info(&mut client, "clients", "maxclients");
     assert!(maxclients != "0" && client.ask("CONFIG GET maxclients").contains(&maxclients));
     assert!(client.ask("LATENCY HISTOGRAM set").starts_with(r#"["set", ["calls", 1, "histogram_usec", ["#));
-    assert!(client.ask("MEMORY STATS").contains(r#""keys.count", 1,"#));
+    let stats = client.ask("MEMORY STATS");
+    assert!(
+        [r#""keys.count", 1,"#, "dataset.percentage", "peak.percentage"].iter().all(|it| stats.contains(it))
+    );
     assert!(client.ask("MEMORY DOCTOR").contains("will refuse writes at"));
 }

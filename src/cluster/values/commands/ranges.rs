@@ -29,7 +29,7 @@ enum Cut<'a> {
 impl<'a> Cut<'a> {
     fn of_score(word: &[u8], is_max: bool) -> Result<Self, Reply> {
         let (is_open, number) = word.strip_prefix(b"(").map_or((false, word), |rest| (true, rest));
-        let score = if number.is_empty() { Some(0.0) } else { nearest_float(number) };
+        let score = if number.is_empty() { Some(0.0) } else { nearest_float(number.trim_ascii_start()) };
         Ok(Self::Score(score.ok_or(Reply::fixed_error("ERR min or max is not a float"))?, is_open != is_max))
     }
 
@@ -51,8 +51,22 @@ impl<'a> Cut<'a> {
             }
             Self::Member(bound, is_after) => {
                 let first = view.range(key, Kind::SortedSet, 0..length.min(1))?.pop().unwrap_or_default();
-                let score = Kind::SortedSet.split(&first).1;
-                view.rank(key, &[score, bound, if is_after { &[0] } else { &[] }].concat())
+                let (score, bound) =
+                    (Kind::SortedSet.split(&first).1, [bound, if is_after { &[0] } else { &[] }].concat());
+                // The rank among the entries with the lowest score is the answer if all scores are equal, as Redis
+                // demands. Otherwise the members may still be in order, so the later entries are bisected.
+                let mut unsure = view.rank(key, &[score, &bound].concat())?..length;
+                let mut at = unsure.start;
+                while !unsure.is_empty() {
+                    let entry = view.range(key, Kind::SortedSet, at..at + 1)?.pop().unwrap_or_default();
+                    unsure = if *Kind::SortedSet.split(&entry).0 < *bound {
+                        at + 1..unsure.end
+                    } else {
+                        unsure.start..at
+                    };
+                    at = unsure.start.midpoint(unsure.end);
+                }
+                Ok(unsure.start)
             }
             Self::Start => Ok(0),
             Self::End => Ok(length),

@@ -2,6 +2,7 @@
 
 use super::state::Context;
 use super::survey::{self, Asked, Part, Subject};
+use super::timing;
 use bytes::Bytes;
 use gtstore_protocol::limits::activity::SLOW_US;
 use gtstore_protocol::types::NodeId;
@@ -52,7 +53,7 @@ impl SlowLog {
 /// SLOWLOG GET, LEN and RESET.
 pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
     let count = match (sub, args) {
-        ("reset", _) => return Ok(survey::ask(cx, Subject::ResetSlowLog, &[], survey::confirm)),
+        ("reset", _) => return Ok(survey::ask(cx, Subject::ResetSlowLog, &[], confirm_reset)),
         ("len", _) => return Ok(survey::ask(cx, Subject::SlowLog, &["0".into()], length)),
         (_, []) => 10,
         (_, [count, ..]) => match integer(count) {
@@ -69,6 +70,14 @@ pub(super) fn run(cx: &mut Context<'_>, sub: &str, args: &[Bytes]) -> Result<Rep
 pub(super) fn reset(asked: &mut Asked<'_>) -> Reply {
     asked.shared.activity.slow.entries.clear();
     Reply::OK
+}
+
+/// The reply to SLOWLOG RESET. As in Redis, a log that takes every command begins with that one.
+fn confirm_reset(cx: &mut Context<'_>, parts: &[Part]) -> Reply {
+    if cx.shared.activity.slow.takes(0) {
+        timing::log(cx, None, vec!["SLOWLOG".into(), "RESET".into()], 0);
+    }
+    survey::confirm(cx, parts)
 }
 
 /// A node's part: how many entries it keeps, and then the newest of them.

@@ -124,7 +124,7 @@ fn report(
     is_slow
 }
 
-fn log(cx: &mut Context<'_>, database: Option<&Database>, mut words: Vec<Bytes>, ns: u64) {
+pub(super) fn log(cx: &mut Context<'_>, database: Option<&Database>, mut words: Vec<Bytes>, ns: u64) {
     // The quick commands have lost the client's spelling of their names, so all names are shown in capitals.
     words.iter_mut().take(1).for_each(|name| *name = name.to_ascii_uppercase().into());
     let session = &*cx.session;

@@ -278,6 +278,16 @@ fn the_commands_of_a_session_that_ask_all_nodes_take_effect_in_their_order() {
 }
 
 #[test]
+fn a_slow_log_that_takes_every_command_begins_with_its_reset() {
+    let mut stage = Stage::new(3);
+    let client = stage.redis(2, REDIS_PORT);
+    assert_eq!(stage.ask(client, "CONFIG SET slowlog-log-slower-than 0"), "+OK");
+    assert_eq!(stage.ask(client, "SLOWLOG RESET"), "+OK");
+    let log = stage.ask(client, "SLOWLOG GET");
+    assert!(log.matches(" *2 SLOWLOG RESET ").count() == 1 && !log.contains("CONFIG"), "{log}");
+}
+
+#[test]
 fn a_kill_by_age_closes_only_the_older_clients_of_all_nodes() {
     let mut stage = Stage::new(3);
     let old = stage.redis(1, REDIS_PORT);

@@ -5,28 +5,26 @@ use bytes::Bytes;
 use gtstore_values::call::Call;
 use gtstore_values::commands::glob;
 use gtstore_values::reply::Reply;
-use gtstore_values::table::{self, Flags, Keys, Own, Spec};
+use gtstore_values::table::{self, Class, Database, Flags, Keys, Own, Spec};
 
 pub(super) fn run(sub: &str, args: &[Bytes]) -> Result<Reply, Reply> {
     // The names are capped, since a long list of repeated names could make a reply of any size.
     let named = || args.iter().take(2 * table::all().count()).map(|name| find(name));
     Ok(match (sub, args) {
         ("count", _) => Reply::count(table::all().count()),
-        ("" | "info", []) => Reply::Array(table::all().map(|(_, spec)| info(spec)).collect()),
-        ("info", _) => {
-            Reply::Array(named().map(|found| found.map_or(Reply::Nil, |row| info(row.1))).collect())
-        }
+        ("" | "info", []) => Reply::Array(table::all().map(info).collect()),
+        ("info", _) => Reply::Array(named().map(|found| found.map_or(Reply::Nil, info)).collect()),
         ("docs", []) => Reply::Map(table::all().map(docs).collect()),
         ("docs", _) => Reply::Map(named().flatten().map(docs).collect()),
-        ("list", []) => list(|_| true),
+        ("list", []) => list(|_, _| true),
         ("list", [by, filter, value]) if is(by, "filterby") && is(filter, "pattern") => {
             let pattern = glob::checked(value)?.to_ascii_lowercase();
-            list(|spec| glob::matches(&pattern, spec.name.as_bytes()))
+            list(|_, spec| glob::matches(&pattern, spec.name.as_bytes()))
         }
         ("list", [by, filter, value]) if is(by, "filterby") && is(filter, "aclcat") => {
-            list(|spec| category(spec).is_some_and(|name| is(value, &name[1..])))
+            list(|group, spec| categories(group, spec).any(|name| is(value, &name[1..])))
         }
-        ("list", [by, filter, _]) if is(by, "filterby") && is(filter, "module") => list(|_| false),
+        ("list", [by, filter, _]) if is(by, "filterby") && is(filter, "module") => list(|_, _| false),
         ("getkeys", [name, ..]) => keys(name, args)?,
         _ => return Err(Reply::SYNTAX),
     })
@@ -50,8 +48,10 @@ fn with_subcommands() -> impl Iterator<Item = (&'static str, &'static Spec)> {
         .flat_map(|(group, spec)| [spec].into_iter().chain(spec.subcommands).map(move |spec| (group, spec)))
 }
 
-fn list(is_meant: impl Fn(&Spec) -> bool) -> Reply {
-    Reply::bulks(with_subcommands().filter(|(_, spec)| is_meant(spec)).map(|(_, spec)| spec.name.into()))
+fn list(is_meant: impl Fn(&str, &Spec) -> bool) -> Reply {
+    Reply::bulks(
+        with_subcommands().filter(|(group, spec)| is_meant(group, spec)).map(|(_, spec)| spec.name.into()),
+    )
 }
 
 fn keys(name: &[u8], args: &[Bytes]) -> Result<Reply, Reply> {
@@ -75,12 +75,29 @@ fn keys(name: &[u8], args: &[Bytes]) -> Result<Reply, Reply> {
     }
 }
 
-fn category(spec: &Spec) -> Option<&'static str> {
-    [(Flags::WRITE, "@write"), (Flags::READONLY, "@read")]
-        .iter()
-        .find(|row| spec.flags.has(row.0))
-        .map(|row| row.1)
-        .or(is_pubsub(spec).then_some("@pubsub"))
+/// A command's ACL categories, as far as they follow from its flags and its group. They grant no rights.
+fn categories(group: &str, spec: &Spec) -> impl Iterator<Item = &'static str> {
+    let of_flags = [(Flags::WRITE, "@write"), (Flags::READONLY, "@read"), (Flags::BLOCKING, "@blocking")];
+    let of_group = match group {
+        _ if !spec.subcommands.is_empty() => None,
+        _ if matches!(spec.class, Class::Database(Database::Wait)) => Some("@connection"),
+        _ if matches!(spec.class, Class::Database(_)) => Some("@keyspace"),
+        "generic" => Some("@keyspace"),
+        "string" => Some("@string"),
+        "bitmap" => Some("@bitmap"),
+        "hyperloglog" => Some("@hyperloglog"),
+        "hash" => Some("@hash"),
+        "list" => Some("@list"),
+        "set" => Some("@set"),
+        "sorted-set" => Some("@sortedset"),
+        "stream" => Some("@stream"),
+        "scripting" => Some("@scripting"),
+        "pubsub" => Some("@pubsub"),
+        "transactions" => Some("@transaction"),
+        "connection" => Some("@connection"),
+        _ => None,
+    };
+    of_flags.into_iter().filter(|row| spec.flags.has(row.0)).map(|row| row.1).chain(of_group)
 }
 
 fn is_pubsub(spec: &Spec) -> bool {
@@ -89,7 +106,7 @@ fn is_pubsub(spec: &Spec) -> bool {
 
 /// A command's entry in COMMAND INFO: name, arity, flags, first key, last key, step, categories, tips, key
 /// specifications and subcommands.
-fn info(spec: &Spec) -> Reply {
+fn info((group, spec): (&str, &Spec)) -> Reply {
     let (places, is_movable): ([i64; 3], _) = match spec.keys {
         Keys::None => ([0; 3], false),
         Keys::Range { first, last, step } => ([first.into(), last.into(), step.into()], false),
@@ -108,10 +125,10 @@ fn info(spec: &Spec) -> Reply {
         vec![Reply::bulk(spec.name), Reply::Integer(spec.arity.into()), Reply::Set(flags.collect())];
     fields.extend(places.map(Reply::Integer));
     fields.extend([
-        Reply::Set(category(spec).into_iter().map(Reply::Status).collect()),
+        Reply::Set(categories(group, spec).map(Reply::Status).collect()),
         Reply::Set(Vec::new()),
         Reply::Set(Vec::new()),
-        Reply::Array(spec.subcommands.iter().map(info).collect()),
+        Reply::Array(spec.subcommands.iter().map(|sub| info((group, sub))).collect()),
     ]);
     Reply::Array(fields)
 }
@@ -126,4 +143,20 @@ fn docs((group, spec): (&'static str, &'static Spec)) -> (Reply, Reply) {
         ));
     }
     (Reply::bulk(spec.name), map(fields))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_is_listed_under_each_of_its_categories() {
+        let has = |category: &'static str, name: &'static str| {
+            let listed = run("list", &["FILTERBY", "ACLCAT", category].map(Bytes::from));
+            matches!(listed, Ok(Reply::Array(names)) if names.contains(&Reply::bulk(name)))
+        };
+        assert!(["LIST", "write", "blocking"].into_iter().all(|category| has(category, "blpop")));
+        assert!(has("sortedset", "zadd") && has("keyspace", "flushdb") && has("stream", "xinfo|groups"));
+        assert!(!has("read", "blpop") && !has("keyspace", "wait") && !has("stream", "xinfo"));
+    }
 }

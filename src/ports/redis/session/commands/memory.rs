@@ -100,12 +100,15 @@ fn stats(cx: &Context<'_>, totals: &Totals) -> Reply {
         cx.host.table().into_iter().flat_map(|table| {
             table.databases().map(|(id, _)| totals.keys(id, table.sectors.len() as u64).keys)
         });
+    let percentage = |part: u64, whole: u64| Reply::Double(100.0 * part as f64 / whole.max(1) as f64);
     map([
         ("peak.allocated", number(shown.peak)),
         ("total.allocated", number(shown.used)),
         ("overhead.total", number(shown.used.saturating_sub(shown.keys))),
         ("keys.count", number(databases.fold(0, u64::saturating_add))),
         ("dataset.bytes", number(shown.keys)),
+        ("dataset.percentage", percentage(shown.keys, shown.used)),
+        ("peak.percentage", percentage(shown.used, shown.peak)),
         ("fragmentation", Reply::Double(fullest.fragmentation())),
     ])
 }
