@@ -43,10 +43,8 @@ impl Node {
                 self.requests.strong.resume(env);
             }
             Input::Local(request) => self.on_local(request),
-            Input::Peer { conn, from, message, .. }
-                if env.peers.callers.is_fenced(from, conn)
-                    && !matches!(message, PeerRequest::Introduce { .. })
-                    && !env.is_planted(Mutant::ServeClosedLink) => {}
+            Input::Peer { conn, from, .. }
+                if env.peers.callers.is_fenced(from, conn) && !env.is_planted(Mutant::ServeClosedLink) => {}
             Input::Peer { conn, from, request, message } => {
                 let requester = Requester { conn, request };
                 if let Err(refusal) = self.on_peer(requester, from, message) {

@@ -23,7 +23,7 @@ pub struct Callers(BTreeMap<NodeId, Caller>);
 struct Caller {
     /// The peer's foreground links, each with the incarnation that it has named on that link.
     links: Vec<(ConnId, Incarnation)>,
-    /// The links that were closed because the peer was absent.
+    /// The links that were closed because their incarnation was absent or replaced.
     fenced: Vec<ConnId>,
     replaced: Vec<Incarnation>,
     /// When the peer's last request came.
@@ -38,8 +38,7 @@ impl Callers {
             // ids are given out in order.
             self.0.pop_last();
         }
-        let Caller { links, fenced, .. } = self.0.entry(peer).or_default();
-        fenced.retain(|&known| known != conn);
+        let links = &mut self.0.entry(peer).or_default().links;
         links.retain(|&(known, _)| known != conn);
         links.push((conn, life));
         if links.len() > KEPT_MAX {
@@ -51,11 +50,10 @@ impl Callers {
     /// which count as replaced.
     pub fn meet(&mut self, peer: NodeId, life: Incarnation, out: &mut Vec<Output>) {
         self.hear(peer, life);
-        let Some(Caller { links, replaced, .. }) = self.0.get_mut(&peer) else { return };
-        for (conn, other) in links.extract_if(.., |(_, named)| *named != life) {
-            out.push(Output::Close(conn));
-            replaced.push(other);
-        }
+        let Some(caller) = self.0.get_mut(&peer) else { return };
+        caller.replaced.extend(caller.links.iter().map(|&(_, named)| named).filter(|&named| named != life));
+        caller.fence(|named| named != life, out);
+        let replaced = &mut caller.replaced;
         replaced.dedup();
         replaced.drain(..replaced.len().saturating_sub(KEPT_MAX));
     }
@@ -67,12 +65,9 @@ impl Callers {
 
     /// Closes the links of one incarnation, which may dial again.
     pub fn close(&mut self, peer: NodeId, life: Incarnation, out: &mut Vec<Output>) {
-        let Some(Caller { links, fenced, .. }) = self.0.get_mut(&peer) else { return };
-        for (conn, _) in links.extract_if(.., |(_, named)| *named == life) {
-            out.push(Output::Close(conn));
-            fenced.push(conn);
+        if let Some(caller) = self.0.get_mut(&peer) {
+            caller.fence(|named| named == life, out);
         }
-        fenced.drain(..fenced.len().saturating_sub(KEPT_MAX));
     }
 
     /// Whether this node has [closed](Self::close) a link. Requests that were read before may still be handed over.
@@ -110,6 +105,16 @@ impl Callers {
     /// Forgets the peers that are gone.
     pub(super) fn follow(&mut self, stays: impl Fn(NodeId) -> bool) {
         self.0.retain(|&peer, _| stays(peer));
+    }
+}
+
+impl Caller {
+    fn fence(&mut self, is_meant: impl Fn(Incarnation) -> bool, out: &mut Vec<Output>) {
+        for (conn, _) in self.links.extract_if(.., |(_, named)| is_meant(*named)) {
+            out.push(Output::Close(conn));
+            self.fenced.push(conn);
+        }
+        self.fenced.drain(..self.fenced.len().saturating_sub(KEPT_MAX));
     }
 }
 

@@ -84,6 +84,8 @@ pub struct Cluster {
     pub(crate) options: Options,
     now_ms: u64,
     links: BTreeSet<(u32, u32)>,
+    /// How often each link has been closed by its listener. As with sockets, its next connection has a new id.
+    generations: BTreeMap<(u32, u32), u64>,
     /// The links that their listeners have closed, until they are dialed again, and whether each dialer was told.
     closed: BTreeMap<(u32, u32), bool>,
     in_flight: Vec<(Label, Input)>,
@@ -194,6 +196,7 @@ impl Cluster {
             options,
             now_ms: 1000,
             links,
+            generations: BTreeMap::new(),
             closed: BTreeMap::new(),
             in_flight,
             is_held: |_| false,
@@ -520,11 +523,14 @@ impl Cluster {
                     _ => Kind::Other,
                 };
                 self.rounds += usize::from(matches!(kind, Kind::Proposal | Kind::Question));
-                self.send((kind, id, to.0), Input::Peer { conn: ConnId(id.into()), from, request, message });
+                let generation = self.generations.get(&(id, to.0)).copied().unwrap_or(0);
+                let conn = ConnId(generation << 32 | u64::from(id));
+                self.send((kind, id, to.0), Input::Peer { conn, from, request, message });
             }
             Output::Close(conn) if self.links.contains(&(conn.0 as u32, id)) => {
                 let dialer = conn.0 as u32;
                 self.closed.insert((dialer, id), false);
+                *self.generations.entry((dialer, id)).or_default() += 1;
                 self.in_flight.retain(|((_, from, to), input)| {
                     (*from, *to) != (dialer, id) || !matches!(input, Input::Peer { .. })
                 });

@@ -6,8 +6,7 @@
 use crate::env::Env;
 use crate::limits::JOB_LOADS_MAX;
 use crate::requests::strong::jobs::cell::State;
-use crate::requests::strong::jobs::flight::Kind;
-use crate::requests::strong::jobs::flight::Notice;
+use crate::requests::strong::jobs::flight::{Kind, Notice};
 use crate::requests::strong::jobs::ids::FlightId;
 use crate::requests::strong::jobs::job::Later;
 use crate::requests::strong::jobs::latest::{Miss, Reader, Reads};
