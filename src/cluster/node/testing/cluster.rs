@@ -422,6 +422,16 @@ impl Cluster {
         }
     }
 
+    fn close(&mut self, dialer: u32, listener: u32) {
+        *self.generations.entry((dialer, listener)).or_default() += 1;
+        if self.links.contains(&(dialer, listener)) {
+            self.closed.insert((dialer, listener), false);
+            self.in_flight.retain(|((_, from, to), input)| {
+                (*from, *to) != (dialer, listener) || !matches!(input, Input::Peer { .. })
+            });
+        }
+    }
+
     /// Lets the dialers of closed links hear of that and dial again, once their packets get through.
     fn tell_of_closed_links(&mut self) {
         for (&(from, to), is_told) in &mut self.closed {
@@ -527,14 +537,7 @@ impl Cluster {
                 let conn = ConnId(generation << 32 | u64::from(id));
                 self.send((kind, id, to.0), Input::Peer { conn, from, request, message });
             }
-            Output::Close(conn) if self.links.contains(&(conn.0 as u32, id)) => {
-                let dialer = conn.0 as u32;
-                self.closed.insert((dialer, id), false);
-                *self.generations.entry((dialer, id)).or_default() += 1;
-                self.in_flight.retain(|((_, from, to), input)| {
-                    (*from, *to) != (dialer, id) || !matches!(input, Input::Peer { .. })
-                });
-            }
+            Output::Close(conn) => self.close(conn.0 as u32, id),
             Output::Backup { message, .. } => self.backup = Some(message),
             Output::Manager(NodeToManager::AskTime(asked)) => {
                 self.send(own, Input::Manager(ManagerToNode::Time { asked, wall: self.now().wall }));
