@@ -162,6 +162,8 @@ def workloads(network: Network) -> dict[str, Try]:
         "WATCH, then GET, then MULTI": dialogue(["WATCH key:0"], ["GET key:0"], ["MULTI", "SET key:0 v", "EXEC"]),
         "A pipeline of 200 GETs": dialogue([f"GET key:{n}" for n in range(200)]),
         "A pipeline of 20 MULTIs": dialogue(multi * 20),
+        "A PUBLISH that has receivers": dialogue(["PUBLISH heard m"]),
+        "SUBSCRIBE to a channel that has receivers": dialogue(["SUBSCRIBE heard"]),
         "A pipeline of 20 SETs, each with a PUBLISH": dialogue(["SET key:0 v", "PUBLISH heard m"] * 20),
         "A pipeline of 5,000 SETs": dialogue([f"SET key:{n} v" for n in range(5000)]),
         "A job of a backlog, with BRPOP": dialogue(["BRPOP backlog 0"], before=("LPUSH backlog job",)),
