@@ -3,7 +3,7 @@
 use super::channels::News;
 use super::disk_wait::{DiskWait, DiskWaits};
 use super::io::{Lane, Output};
-use super::listeners::Listeners;
+use super::listeners::{Asker, Listeners};
 use super::losses::Losses;
 use super::options::Options;
 use super::pending::{Owner, Pending, RowId, Wait};
@@ -128,8 +128,13 @@ impl Base {
     }
 
     /// See [`Listeners::receivers`].
-    pub fn receivers(&self, message: &Publication, since: u64) -> Option<u32> {
-        self.listeners.receivers(message, since, (self.view.epoch(), self.view.level(), self.options.planted))
+    pub fn receivers(&self, message: &Publication, since: u64, asker: Asker) -> Option<u32> {
+        self.listeners.receivers(
+            message,
+            since,
+            asker,
+            (self.view.epoch(), self.view.level(), self.options.planted),
+        )
     }
 
     /// Replies to a peer.

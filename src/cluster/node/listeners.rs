@@ -50,6 +50,15 @@ struct Questions {
     outdated: u64,
 }
 
+/// Where a script runs.
+#[derive(Clone, Copy, Debug)]
+pub enum Asker {
+    /// In a batch. Changes of subscriptions wait for it, so its counts are exact.
+    Leader,
+    /// At its client's node. It keeps its counts through such changes, or it might never finish.
+    Port,
+}
+
 /// Whether a channel is a shard channel, and its name.
 type Name = (bool, Bytes);
 
@@ -60,6 +69,7 @@ impl Listeners {
         &self,
         message: &Publication,
         since: u64,
+        asker: Asker,
         (epoch, level, planted): (Epoch, Level, Planted),
     ) -> Option<u32> {
         let is_complete = self.complete_in == Some(epoch);
@@ -70,10 +80,12 @@ impl Listeners {
             return Some(may_be_heard.into());
         }
         let questions = &mut *self.questions.borrow_mut();
-        if questions.changes.front().is_some_and(|&change| change < since) {
-            return None;
-        }
-        let since = if planted.is(Mutant::ReuseReceivers) { 0 } else { since.max(questions.outdated) };
+        let since = match asker {
+            _ if planted.is(Mutant::ReuseReceivers) => 0,
+            Asker::Port => since,
+            Asker::Leader if questions.changes.front().is_some_and(|&change| change < since) => return None,
+            Asker::Leader => since.max(questions.outdated),
+        };
         let name = (message.audience == Audience::Shard, message.channel.clone());
         if let Some(&(_, count)) = questions.counts.get(&name).filter(|(number, _)| *number >= since) {
             return Some(count);

@@ -197,7 +197,7 @@ impl Node {
     /// nodes are being asked, and the script must run again.
     #[must_use]
     pub fn receivers(&self, message: &gtstore_protocol::wire::peer::Publication, since: u64) -> Option<u32> {
-        self.env.base.receivers(message, since)
+        self.env.base.receivers(message, since, crate::listeners::Asker::Port)
     }
 
     /// The number of the next question for the [receivers](Self::receivers) of a message.

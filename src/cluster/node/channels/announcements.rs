@@ -4,6 +4,7 @@
 //! order. An announcement travels on the link that carries the leader's replies. So a batch's sender gets it before the
 //! batch's reply.
 
+use super::parcels::Unsent;
 use super::{Channels, HERE};
 use crate::base::{NO_ROW, Requester};
 use crate::env::Env;
@@ -12,7 +13,7 @@ use crate::limits::ANNOUNCED_WAIT_MS;
 use crate::requests::Strong;
 use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::ring::Level;
-use gtstore_protocol::types::{Instant, Key, KeyspaceId, NodeId, SectorId};
+use gtstore_protocol::types::{Health, Instant, Key, KeyspaceId, NodeId, SectorId};
 use gtstore_protocol::wire::local::ChannelEvent;
 use gtstore_protocol::wire::peer::{Announcement, ClusterReply, PeerRequest, Point, Spot, Wish};
 use gtstore_values::events::Event;
@@ -39,8 +40,12 @@ pub(super) struct Waiting {
 }
 
 impl Env {
-    /// Tells all nodes, this one included, that a node's items up to `last` come next.
+    /// Tells all nodes, this one included, that a node's items up to `last` come next. A sender that is cut off
+    /// from this node would not hear that, and the others would wait for it in vain.
     pub(crate) fn announce(&mut self, sender: NodeId, last: Spot) {
+        if sender != self.me() && self.peers.health(sender) == Health::CutOff {
+            return;
+        }
         let announcement = Announcement { parcel: self.next_parcel(), sender, last };
         for conn in self.peers.callers.latest_links() {
             self.base.reply(Requester { conn, request: NO_ROW }, ClusterReply::Announced(announcement));
@@ -97,9 +102,12 @@ impl Channels {
 
     /// Asks the leaders to announce this node's items that have come with no batch.
     pub(super) fn send_wishes(&mut self, env: &mut Env) {
-        while let Some((database, wish)) = self.parcels.take_wish(env.now()) {
+        while let Some((database, Unsent { wish, is_urgent })) = self.parcels.take_wish(env.now()) {
             let announcer = env.announcer_of(database);
-            if announcer == env.me() {
+            if is_urgent {
+                // The messages of the same client's next batch must not overtake these.
+                env.announce(env.me(), wish.last);
+            } else if announcer == env.me() {
                 self.take_wish(announcer, wish, env);
             } else if env.hears(announcer) && env.peers.has_link(announcer, Lane::Foreground) {
                 env.base.notify(announcer, Lane::Foreground, PeerRequest::Announce(wish));
@@ -113,8 +121,9 @@ impl Channels {
     /// before it, since they may have counted their receivers. Returns whether any wish was granted.
     pub(super) fn grant_wishes(&mut self, strong: &Strong, env: &mut Env) -> bool {
         let (now, before) = (env.now(), self.wishes.len());
-        let is_due =
-            |it: &mut Waiting| it.until <= now || it.change.is_none_or(|at| !strong.has_script_before(at));
+        let is_due = |it: &mut Waiting| {
+            it.until <= now || it.change.is_none_or(|at| !strong.has_script_before(at, it.last.lone_in()))
+        };
         while let Some(Waiting { from, last, change, .. }) = self.wishes.pop_front_if(is_due) {
             env.announce(from, last);
             if change.is_some() {
@@ -144,11 +153,13 @@ impl Channels {
 
     fn take_wish(&mut self, from: NodeId, Wish { last, has_change }: Wish, env: &mut Env) {
         let has_change = has_change && !env.is_planted(Mutant::SubscribePastScript);
-        if !has_change && self.wishes.is_empty() {
+        if !has_change && self.wishes.iter().all(|it| it.from != from) {
             return env.announce(from, last);
         }
         let change = has_change.then(|| env.base.listeners.begin_change());
-        self.wishes.push_back(Waiting { from, last, change, until: env.now().after_ms(ANNOUNCED_WAIT_MS) });
+        // The wishing node must have its answer before it stops waiting.
+        let until = env.now().after_ms(ANNOUNCED_WAIT_MS / 2);
+        self.wishes.push_back(Waiting { from, last, change, until });
     }
 }
 

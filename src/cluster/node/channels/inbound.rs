@@ -1,5 +1,6 @@
 //! The stream from one other node to this one: it passes each item on once and in order, and collects the receipt.
 
+use super::HERE;
 use super::outbound::{ms_before, ms_since};
 use crate::base::{Base, Requester};
 use crate::filter::passes;
@@ -77,7 +78,7 @@ impl Inbound {
                 continue;
             }
             self.next += u64::from(number == self.next);
-            if is_for(filter, &item) {
+            if is_for(filter, &item) && (node == HERE || !matches!(item, Item::Cue(_))) {
                 self.open.extend((!matches!(item, Item::Sent(_))).then_some(number));
                 let origin = Origin { node, life: self.life, number };
                 events.push(ChannelEvent::Item { origin, published: ms_before(now, age_ms), item });

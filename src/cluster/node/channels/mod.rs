@@ -278,20 +278,16 @@ impl Channels {
         base.listeners.complete_in = self.epoch.filter(|_| peers.clone().all(|filter| filter.is_some()));
     }
 
-    /// Queues an item that is of no announced batch. A message that nobody can hear needs no place in the order.
-    fn queue_lone(&mut self, database: KeyspaceId, (ticket, item): Entry, is_change: bool, env: &mut Env) {
-        let is_heard = |(&node, link): (&NodeId, &Link)| {
+    /// Queues an item that is of no announced batch. A message that nobody can hear needs no place in the order, unless
+    /// it follows one that does.
+    fn queue_lone(&mut self, database: KeyspaceId, (ticket, item): Entry, is_change: bool, env: &Env) {
+        let is_heard = self.links.iter().any(|(&node, link)| {
             if node == HERE { is_for(&self.interest.filter, &item) } else { link.wants(&item) }
-        };
-        if env.base.view.level() < Level::THIRTEEN
-            || (self.parcels.is_idle() && !self.links.iter().any(is_heard))
-        {
-            return self.send(ticket, item, env);
-        }
-        let last = self.parcels.add_lone(database, (ticket, item), is_change);
-        // A script's client does not wait for its messages. Those of its next batch must not overtake them.
-        if ticket.is_none() {
-            env.announce(env.me(), last);
+        });
+        if env.base.view.level() >= Level::THIRTEEN && (is_heard || self.parcels.has_heard()) {
+            self.parcels.add_lone(database, (ticket, item), is_change, is_heard);
+        } else {
+            self.send(ticket, item, env);
         }
     }
 

@@ -16,10 +16,19 @@ pub(super) struct Parcels {
     /// The parcels to send, each with the time at which it leaves even if its batch has not ended.
     announced: VecDeque<(Announcement, Instant)>,
     batches: BTreeMap<u64, Batch>,
+    /// The key in `items` of the latest message that has come with no batch, and that some node may hear.
+    last_heard: Option<(Spot, u64)>,
     /// The wishes to send, by their databases.
-    unsent: BTreeMap<KeyspaceId, Wish>,
+    unsent: BTreeMap<KeyspaceId, Unsent>,
     /// The wishes that are not granted yet, each with the time at which this node grants it itself.
     awaited: VecDeque<(Spot, Instant)>,
+}
+
+#[derive(Debug)]
+pub(super) struct Unsent {
+    pub(super) wish: Wish,
+    /// Whether a script's messages are among the items. Their client does not wait for them.
+    pub(super) is_urgent: bool,
 }
 
 /// A batch that has parcels in `announced`.
@@ -52,23 +61,35 @@ impl Parcels {
         self.items.insert((spot, self.last_number), entry);
     }
 
-    /// Adds an item that is of no announced batch, and returns its spot. Its database's leader is yet to be asked.
-    pub(super) fn add_lone(&mut self, database: KeyspaceId, entry: Entry, is_change: bool) -> Spot {
+    /// Adds an item that is of no announced batch. Its database's leader is yet to be asked.
+    pub(super) fn add_lone(&mut self, database: KeyspaceId, entry: Entry, is_change: bool, is_heard: bool) {
         let last = Spot::lone(database, self.last_number);
+        let (is_urgent, is_message) = (entry.0.is_none(), matches!(entry.1, Item::Message(_)));
         self.add(last, entry);
-        let has_change = is_change || self.unsent.get(&database).is_some_and(|wish| wish.has_change);
-        self.unsent.insert(database, Wish { last, has_change });
-        last
+        if is_heard && is_message {
+            self.last_heard = Some((last, self.last_number));
+        }
+        let unsent = self
+            .unsent
+            .entry(database)
+            .or_insert(Unsent { wish: Wish { last, has_change: false }, is_urgent });
+        unsent.wish = Wish { last, has_change: unsent.wish.has_change || is_change };
+        unsent.is_urgent |= is_urgent;
+    }
+
+    /// Whether a message that some node may hear waits for a wish.
+    pub(super) fn has_heard(&self) -> bool {
+        self.last_heard.is_some_and(|key| self.items.contains_key(&key))
     }
 
     pub(super) fn end(&mut self, batch: u64) {
         self.batches.entry(batch).and_modify(|batch| batch.has_ended = true);
     }
 
-    pub(super) fn take_wish(&mut self, now: Instant) -> Option<(KeyspaceId, Wish)> {
-        let (database, wish) = self.unsent.pop_first()?;
-        self.awaited.push_back((wish.last, now.after_ms(ANNOUNCED_WAIT_MS)));
-        Some((database, wish))
+    pub(super) fn take_wish(&mut self, now: Instant) -> Option<(KeyspaceId, Unsent)> {
+        let (database, unsent) = self.unsent.pop_first()?;
+        self.awaited.push_back((unsent.wish.last, now.after_ms(ANNOUNCED_WAIT_MS)));
+        Some((database, unsent))
     }
 
     /// Takes a wish that no leader has granted in time.

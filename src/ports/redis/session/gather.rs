@@ -208,17 +208,17 @@ fn may_join(cx: &Context<'_>, call: &Call, slots: Option<&[u16]>) -> bool {
 /// Whether another client could be told of a command's effect before it gets a message from earlier in the job. That is
 /// so if the command wakes a blocked client, or causes a keyspace notification. It must then wait for the next job.
 fn overtakes(cx: &Context<'_>, interleaved: &Interleaved, call: &Call) -> bool {
-    let is_announced = |call: &Call| {
+    let is_told = |call: &Call| {
         call.spec.flags.has(Flags::WAKES) || (call.spec.flags.has(Flags::WRITE) && cx.host.classes().is_on())
     };
     interleaved.has_message()
         && !cx.host.is_planted(Mutant::OvertakeMessage)
         && match &cx.session.multi {
             Some(Multi::Queues(queue)) => {
-                call.spec.own() == Some(Own::Exec) && queue.calls.iter().any(|it| is_announced(&it.call))
+                call.spec.own() == Some(Own::Exec) && queue.calls.iter().any(|it| is_told(&it.call))
             }
             Some(Multi::Doomed) => false,
-            None => is_announced(call),
+            None => is_told(call),
         }
 }
 

@@ -1,7 +1,7 @@
 //! Serves one session: writes the replies that are due, and starts requests until one has to wait.
 //!
-//! A command that the session answers itself waits until no job is in flight. So its reply needs no queue, and a job's
-//! protocol and database cannot change under it.
+//! A command that the session answers itself waits until no job is in flight. So a job's protocol and database
+//! cannot change under it. Only the commands of pub/sub may overlap with each other.
 
 use super::access;
 use super::answer::{add_own_replies, answer, answer_all, land_all};

@@ -448,6 +448,27 @@ fn a_script_has_counted_just_the_clients_that_get_its_message() {
 }
 
 #[test]
+fn the_messages_of_one_multi_keep_their_order_across_databases() {
+    let mut stage = warm(Planted::NONE);
+    let (listener, client) = (subscriber(&mut stage, 3), stage.redis(2, REDIS_PORT));
+    // Database 1 does not exist, so it has a lower id than database 0.
+    send(&mut stage, client, "MULTI;PUBLISH c 1;SELECT 1;PUBLISH c 2;EXEC");
+    stage.pass(100);
+    assert_eq!(messages(&mut stage, listener), "1 2");
+}
+
+#[test]
+fn a_message_that_nobody_hears_waits_for_no_other_node() {
+    let mut stage = warm(Planted::NONE);
+    let listeners = [1, 2, 3].map(|node| subscriber(&mut stage, node));
+    let client = stage.redis(2, REDIS_PORT);
+    stage.pass(100);
+    stage.cluster.hold(|(_, from, to)| from != to);
+    stage.send(listeners[1], "PING");
+    assert_eq!(round_trips(&mut stage, (client, "PUBLISH other 1;PUBLISH other 2"), (client, ":0 :0")), 0);
+}
+
+#[test]
 fn a_message_waits_only_briefly_for_a_leader_that_stalls() {
     let mut stage = warm(Planted::NONE);
     let (listener, client) = (subscriber(&mut stage, 3), stage.redis(2, REDIS_PORT));

@@ -341,9 +341,9 @@ impl Strong {
         self.jobs.iter().any(|job| job.shard.0 == keyspace && decides(job))
     }
 
-    /// Whether a batch with scripts is unfinished that came before this question for the receivers of a message.
-    pub fn has_script_before(&self, question: u64) -> bool {
-        self.jobs.iter().any(|job| {
+    /// Whether a database has an unfinished batch with scripts that came before this question for receivers.
+    pub fn has_script_before(&self, question: u64, database: Option<KeyspaceId>) -> bool {
+        self.jobs.iter().filter(|job| Some(job.shard.0) == database).any(|job| {
             matches!(&job.work, Work::Call(call)
                 if call.questions.start <= question && call.batch.as_ref().is_some_and(|it| it.reaches()))
         })

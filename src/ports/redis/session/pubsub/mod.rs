@@ -92,10 +92,15 @@ pub(super) fn change(cx: &mut Context<'_>, command: PubSub, call: &Call, asked: 
     cx.shared.activity.count(name, &Reply::OK);
 }
 
-/// The session's database, whose leader orders its messages. One that does not exist has the default keyspace's id.
-fn own_database(cx: &Context<'_>) -> KeyspaceId {
-    let keyspace = cx.host.table().and_then(|table| table.keyspace(cx.session.choices.database.keyspace()));
-    keyspace.map(|(id, _)| id).unwrap_or_default()
+/// The session's database, whose leader orders its messages. One that does not exist has the default keyspace's id. It
+/// stays the same while messages are on their way, because two leaders could swap them.
+fn own_database(cx: &mut Context<'_>) -> KeyspaceId {
+    if !cx.session.subscriber.has_deferred() && !cx.shared.hub.has_begun() {
+        let name = cx.session.choices.database.keyspace();
+        let keyspace = cx.host.table().and_then(|table| table.keyspace(name));
+        cx.session.subscriber.database = keyspace.map(|(id, _)| id).unwrap_or_default();
+    }
+    cx.session.subscriber.database
 }
 
 /// Returns a command's reply if it can be written now. Otherwise the reply takes a place in the pipeline, where it

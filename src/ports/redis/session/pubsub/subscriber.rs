@@ -4,7 +4,7 @@ use super::registry::Subscriptions;
 use crate::limits::{REDIS_SUBSCRIBER_BYTES_HIGH, REDIS_SUBSCRIBER_BYTES_MAX, REDIS_SUBSCRIBER_READS_MS};
 use crate::redis::resp::Protocol;
 use gtstore_protocol::memory::Budget;
-use gtstore_protocol::types::Instant;
+use gtstore_protocol::types::{Instant, KeyspaceId};
 use gtstore_protocol::wire::peer::Topic;
 use gtstore_values::commands::glob;
 
@@ -19,6 +19,8 @@ pub(in crate::redis::session) struct Subscriber {
     pub(super) is_held: bool,
     /// How many of the session's replies wait for answers from other nodes.
     pub(super) deferred: usize,
+    /// The database whose leader orders the session's messages.
+    pub(super) database: KeyspaceId,
     /// The session publishes nothing before this time, because a subscriber is behind.
     pub(super) publish_at: Instant,
     /// When the session was given a message, if that was in this turn.

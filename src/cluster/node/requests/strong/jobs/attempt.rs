@@ -17,6 +17,7 @@ use crate::limits::{
     JOB_BYTES_MAX, JOB_READ_BYTES_MAX, LOCK_WAIT_MS_MIN, LOCK_WAIT_ROUNDS, UNWEIGHED_BYTES_MAX,
     WEIGHED_COPIES,
 };
+use crate::listeners::Asker;
 use crate::requests::strong::redis::index::{self, Index, Listing};
 use crate::requests::strong::redis::paging::{PageChanges, Source};
 use gtstore_engine::{HashedKey, Prefetch};
@@ -299,7 +300,7 @@ impl<'a> Attempt<'a> {
                         scripts: scripts.as_deref(),
                         receivers: &|message| {
                             let source = &mut *source.0.borrow_mut();
-                            source.env.base.receivers(message, since).unwrap_or_else(|| {
+                            source.env.base.receivers(message, since, Asker::Leader).unwrap_or_else(|| {
                                 source.later.get_or_insert(Later::Pause);
                                 1
                             })
