@@ -390,8 +390,8 @@ impl Store {
     }
 
     /// How many attempts have been refused because the cluster was too busy, or the user was over its rate limit.
-    #[doc(hidden)]
     #[must_use]
+    #[doc(hidden)]
     pub fn load_refusals(&self) -> u64 {
         self.client.load_refusals()
     }

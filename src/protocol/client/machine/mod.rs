@@ -9,8 +9,8 @@
 //! `bundle` (many puts in one request).
 //!
 //! Import and export turn on [`Client::insist`]: their calls are retried for ten seconds while nodes are down or
-//! overloaded, a write under its original operation id. A call that is refused for load is retried for as long as others
-//! are served. No user is waiting for any single one of those calls.
+//! overloaded, a write under its original operation id. A call that is refused for load is retried for as long as
+//! others are served. No user is waiting for any single one of those calls.
 //!
 //! [`crate::client`] states the rules for all other retries.
 
