@@ -425,7 +425,7 @@ impl Node {
             }
             ClusterReply::Posted(receipt) => self.channels.on_receipt(from, receipt, &mut self.env),
             ClusterReply::Announced(announcement) => {
-                self.channels.on_announcement(announcement, &mut self.env)
+                self.channels.on_announcement(announcement, &mut self.env);
             }
             ClusterReply::RedisAddr(redis) => {
                 self.env.peers.note_redis_ports(from, RedisPorts { redis, sentinel: None }, Told::RedisPort);

@@ -207,7 +207,7 @@ impl Batches {
                 && decoding_bytes(&replies) > self.memory_bytes;
             match count {
                 1 if is_too_large => {
-                    self.end_timed(submission, Replies::Same(1, TOO_MUCH_MEMORY), spent, spot)
+                    self.end_timed(submission, Replies::Same(1, TOO_MUCH_MEMORY), spent, spot);
                 }
                 // Only the last reply can be so large. Its command is sent again, as the first.
                 2.. if is_too_large => {

@@ -121,7 +121,7 @@ impl Point {
     /// The start of a run's command.
     #[must_use]
     pub fn of(run: u32, command: usize) -> Self {
-        Self { run, command: command as u32, step: 0 }
+        Self { run, command: command.try_into().unwrap_or(u32::MAX), step: 0 }
     }
 }
 

@@ -69,8 +69,8 @@ pub(super) fn run(cx: &mut Context<'_>, command: PubSub, args: &[Bytes]) -> Resu
     cx.shared.hub.ask(item, form, database)
 }
 
-/// Runs SUBSCRIBE, UNSUBSCRIBE or the like, which the client has `asked` for at this time. It has no reply but an error,
-/// and writes a push for each name.
+/// Runs SUBSCRIBE, UNSUBSCRIBE or the like, which the client has `asked` for at this time. It has no reply but an
+/// error, and writes a push for each name.
 pub(super) fn change(cx: &mut Context<'_>, command: PubSub, call: &Call, asked: Instant) {
     let (name, names, written) = (call.spec.name, &call.args[1..], cx.session.out.len());
     let changed = match command {
