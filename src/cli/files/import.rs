@@ -236,7 +236,8 @@ impl<'a> Run<'a> {
         };
         router.check_pick().map_err(|why| refused(why, count))?;
         notes.all.iter().for_each(|note| self.say(format_args!("gtstore: {name}: {note}")));
-        if notes.has_left_out && self.asked.choices.value.is_none() && !self.asked.choices.takes_row {
+        let is_chosen = self.asked.choices.value.is_some() || self.asked.choices.takes_row;
+        if notes.lacks_keys || (notes.has_left_out && !is_chosen) {
             self.say(format_args!("gtstore: {name}: not all of its data is imported"));
             self.tally.exit.get_or_insert(Exit::Usage);
         }

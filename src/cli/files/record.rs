@@ -64,6 +64,7 @@ pub(super) struct Sink<'a> {
     /// How often each note was made.
     notes: BTreeMap<String, u64>,
     has_left_out: bool,
+    lacks_keys: bool,
     unfinished: Option<Unfinished>,
 }
 
@@ -73,6 +74,8 @@ pub(super) struct Notes {
     pub(super) all: Vec<String>,
     /// Whether a note names data that is in no record.
     pub(super) has_left_out: bool,
+    /// Whether that is more than a part of a record, so that no choice of a value excuses it.
+    pub(super) lacks_keys: bool,
 }
 
 /// A collection of which more slices are to come.
@@ -164,7 +167,15 @@ impl Slicer {
 impl<'a> Sink<'a> {
     /// Creates a sink that passes each record to `take`. An error from `take` ends the reading.
     pub(super) fn new(take: &'a mut dyn FnMut(Found) -> io::Result<()>) -> Self {
-        Self { take, count: 0, database: None, notes: BTreeMap::new(), has_left_out: false, unfinished: None }
+        Self {
+            take,
+            count: 0,
+            database: None,
+            notes: BTreeMap::new(),
+            has_left_out: false,
+            lacks_keys: false,
+            unfinished: None,
+        }
     }
 
     /// Says which database of Redis the next records are from.
@@ -269,10 +280,20 @@ impl<'a> Sink<'a> {
         self.note(text);
     }
 
+    /// The same for whole keys that the file lacks.
+    pub(super) fn miss_keys(&mut self, text: &str) {
+        self.lacks_keys = true;
+        self.leave_out(text);
+    }
+
     /// The notes, each with its count.
     pub(super) fn into_notes(self) -> Notes {
         let told = |(text, count)| if count == 1 { text } else { format!("{text} ({count} times)") };
-        Notes { all: self.notes.into_iter().map(told).collect(), has_left_out: self.has_left_out }
+        Notes {
+            all: self.notes.into_iter().map(told).collect(),
+            has_left_out: self.has_left_out,
+            lacks_keys: self.lacks_keys,
+        }
     }
 }
 

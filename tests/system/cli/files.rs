@@ -251,6 +251,17 @@ fn a_dry_run_and_a_refused_file_store_nothing() {
 }
 
 #[test]
+fn the_choice_of_a_value_excuses_further_fields_but_no_missing_keys() {
+    let dev = Dev::start(1, 1, None);
+    let etcd = br#"{"header":{"cluster_id":1},"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true}"#;
+    for (file, exit) in [(&b"key,value,city\na,1,Oslo\n"[..], 0), (etcd, 2)] {
+        let output = run(dev.manager(), &["import", "-", "--value", "value"], file);
+        assert!(text(&output.stdout).starts_with("imported 1 value"), "{}", text(&output.stderr));
+        assert_eq!(code(&output), exit, "{}", text(&output.stderr));
+    }
+}
+
+#[test]
 fn an_interrupted_import_says_how_far_it_came() {
     let dev = Dev::start(1, 1, None);
     let mut child = import_under_way(&dev);

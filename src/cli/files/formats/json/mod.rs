@@ -175,7 +175,7 @@ impl Json {
                 }
                 scan::read_value(input, &mut text)?;
                 if name == b"more" && text == b"true" {
-                    sink.leave_out("etcd has more keys than are in this file; ask it without --limit");
+                    sink.miss_keys("etcd has more keys than are in this file; ask it without --limit");
                 }
                 Ok(())
             })?,
