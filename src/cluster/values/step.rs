@@ -31,8 +31,8 @@ pub struct StepLimits {
     has_fitted_pages: bool,
     /// Whether all servers can read a loan whose token has been given back.
     knows_tokens: bool,
-    /// Whether all servers restore the payloads of Redis 8.10 and later.
-    knows_recent_payloads: bool,
+    /// Whether all servers restore the payloads of Redis 8.10 and later, and allow white space before a score's bound.
+    knows_recent_redis: bool,
     /// The most memory that the step takes, in bytes.
     memory_bytes: usize,
 }
@@ -46,7 +46,7 @@ impl StepLimits {
         has_cheap_searches: true,
         has_fitted_pages: true,
         knows_tokens: true,
-        knows_recent_payloads: true,
+        knows_recent_redis: true,
         memory_bytes: usize::MAX,
     };
 
@@ -58,7 +58,7 @@ impl StepLimits {
             has_cheap_searches: is_twelve,
             has_fitted_pages: is_twelve,
             knows_tokens,
-            knows_recent_payloads: level >= Level::THIRTEEN,
+            knows_recent_redis: level >= Level::THIRTEEN,
             ..Self::SHORT
         };
         if level >= Level::ELEVEN {
@@ -144,8 +144,8 @@ impl StepLimits {
         self.has_fitted_pages
     }
 
-    pub(crate) fn knows_recent_payloads(self) -> bool {
-        self.knows_recent_payloads
+    pub(crate) fn knows_recent_redis(self) -> bool {
+        self.knows_recent_redis
     }
 
     pub(crate) fn knows_tokens(self) -> bool {

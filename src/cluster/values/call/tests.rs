@@ -216,15 +216,6 @@ fn random_choices_are_distinct_members_and_reach_all() {
 }
 
 #[test]
-fn a_range_of_members_is_found_if_unequal_scores_leave_them_in_order() {
-    let mut view = view_after(VALUE_BYTES_MAX, &["ZADD z 1 a 1 b 2 c 3 d 3 e 4 f"]);
-    for (bounds, found) in [("[c (f", "cde"), ("(a [c", "bc"), ("(d +", "ef"), ("[bb [cc", "c"), ("(f +", "")]
-    {
-        assert_eq!(members(run(&mut view, &format!("ZRANGEBYLEX z {bounds}"))).concat(), found.as_bytes());
-    }
-}
-
-#[test]
 fn white_space_may_precede_a_bound_but_not_a_score() {
     let mut view = view_after(VALUE_BYTES_MAX, &["ZADD z 1 a 2 b"]);
     assert_eq!(run(&mut view, "ZCOUNT z (\t1 \t2"), Reply::Integer(1));

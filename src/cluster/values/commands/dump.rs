@@ -146,7 +146,7 @@ fn decode(view: &View<'_>, bytes: &[u8]) -> Result<(Kind, Vec<Part>), Reply> {
         Flaw::Type(_) => BAD_FORMAT,
     })?;
     // A transaction's commit runs without the level's limits, so this refusal must fail all of it.
-    if payload.is_recent() && !view.limits().knows_recent_payloads() {
+    if payload.is_recent() && !view.limits().knows_recent_redis() {
         return Err(view.note_over_limit(TOO_RECENT));
     }
     let kind = match payload.value_type {

@@ -6,6 +6,7 @@ use super::view::View;
 use super::words::{Outcome, Span, is};
 use crate::kind::Kind;
 use crate::reply::Reply;
+use crate::step::StepLimits;
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -27,9 +28,10 @@ enum Cut<'a> {
 }
 
 impl<'a> Cut<'a> {
-    fn of_score(word: &[u8], is_max: bool) -> Result<Self, Reply> {
+    fn of_score(word: &[u8], is_max: bool, limits: StepLimits) -> Result<Self, Reply> {
         let (is_open, number) = word.strip_prefix(b"(").map_or((false, word), |rest| (true, rest));
-        let score = if number.is_empty() { Some(0.0) } else { nearest_float(number.trim_ascii_start()) };
+        let digits = if limits.knows_recent_redis() { number.trim_ascii_start() } else { number };
+        let score = if number.is_empty() { Some(0.0) } else { nearest_float(digits) };
         Ok(Self::Score(score.ok_or(Reply::fixed_error("ERR min or max is not a float"))?, is_open != is_max))
     }
 
@@ -51,22 +53,8 @@ impl<'a> Cut<'a> {
             }
             Self::Member(bound, is_after) => {
                 let first = view.range(key, Kind::SortedSet, 0..length.min(1))?.pop().unwrap_or_default();
-                let (score, bound) =
-                    (Kind::SortedSet.split(&first).1, [bound, if is_after { &[0] } else { &[] }].concat());
-                // The rank among the entries with the lowest score is the answer if all scores are equal, as Redis
-                // demands. Otherwise the members may still be in order, so the later entries are bisected.
-                let mut unsure = view.rank(key, &[score, &bound].concat())?..length;
-                let mut at = unsure.start;
-                while !unsure.is_empty() {
-                    let entry = view.range(key, Kind::SortedSet, at..at + 1)?.pop().unwrap_or_default();
-                    unsure = if *Kind::SortedSet.split(&entry).0 < *bound {
-                        at + 1..unsure.end
-                    } else {
-                        unsure.start..at
-                    };
-                    at = unsure.start.midpoint(unsure.end);
-                }
-                Ok(unsure.start)
+                let score = Kind::SortedSet.split(&first).1;
+                view.rank(key, &[score, bound, if is_after { &[0] } else { &[] }].concat())
             }
             Self::Start => Ok(0),
             Self::End => Ok(length),
@@ -83,11 +71,11 @@ enum Bounds<'a> {
 
 impl<'a> Bounds<'a> {
     /// `first` is the bound on the side of `end`, where the command begins to read.
-    fn parse(by: By, end: End, first: &'a [u8], last: &'a [u8]) -> Result<Self, Reply> {
+    fn parse(by: By, end: End, first: &'a [u8], last: &'a [u8], limits: StepLimits) -> Result<Self, Reply> {
         let (min, max) = if end == End::Min { (first, last) } else { (last, first) };
         Ok(match by {
             By::Rank => Self::Ranks(Span::parse(first, last)?),
-            By::Score => Self::Cuts(Cut::of_score(min, false)?, Cut::of_score(max, true)?),
+            By::Score => Self::Cuts(Cut::of_score(min, false, limits)?, Cut::of_score(max, true, limits)?),
             By::Member => Self::Cuts(Cut::of_member(min, false)?, Cut::of_member(max, true)?),
         })
     }
@@ -138,7 +126,7 @@ fn select(
         By::Member if has_scores => return Err(Reply::fixed_error(SCORES_BY_MEMBER)),
         By::Member | By::Score => {}
     }
-    let bounds = Bounds::parse(by, end, &words[1], &words[2])?;
+    let bounds = Bounds::parse(by, end, &words[1], &words[2], view.limits())?;
     let ranks = bounds.ranks(view, &words[0], end)?;
     // A negative offset selects nothing, and a negative limit everything.
     let [offset, limit] = [offset, limit].map(|number| usize::try_from(number).unwrap_or(usize::MAX));
@@ -181,7 +169,7 @@ pub(crate) fn zrangestore(view: &mut View<'_>, args: &[Bytes]) -> Outcome {
 
 /// The positions that `key min max` names.
 fn positions(view: &mut View<'_>, args: &[Bytes], by: By) -> Result<Range<usize>, Reply> {
-    let bounds = Bounds::parse(by, End::Min, &args[2], &args[3])?;
+    let bounds = Bounds::parse(by, End::Min, &args[2], &args[3], view.limits())?;
     bounds.ranks(view, &args[1], End::Min)
 }
 
