@@ -158,7 +158,7 @@ pub const CATCHES: &[Catch] = &[
     bug(TakePostTwice, Channels, 13, "behind"),
     bug(IgnoreDroppedMessages, Channels, 1, "has missed"),
     bug(TrustLateInterest, Channels, 1, "has missed"),
-    bug(NotifyUndecided, Channels, 7, "reported twice"),
+    bug(NotifyUndecided, Channels, 10, "reported twice"),
     bug(LeaveSlowLeader, Troubles, 0, ""),
     bug(LeadAcrossRift, Troubles, 4, ""),
     bug(BeginTooLate, Troubles, 6, ""),
