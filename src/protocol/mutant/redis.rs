@@ -27,5 +27,7 @@ macro_rules! with_redis_bugs {
         FailWatchForUpkeep,
         /// A change of a stream's consumer groups hides the change before it from WATCH.
         JoinQuietVersions,
+        /// An EXEC that a flush has held up runs in the new keyspace, with the guards of the old one.
+        WatchPastFlush,
     } };
 }

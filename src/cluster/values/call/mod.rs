@@ -198,6 +198,7 @@ impl Call {
         let has_events = writes && !self.spec.flags.has(Flags::SETTLES);
         let noting = view.journal().filter(|_| has_events).map(|journal| (Before::of(self, view), journal));
         view.loan = self.loan;
+        view.is_quiet = writes && self.is_quiet();
         let is_metered = !self.spec.flags.has(Flags::SETTLES) && !view.is_returning;
         let mut run = || {
             view.work().reserve(0)?;
@@ -208,6 +209,7 @@ impl Call {
             Some(page_cache) => page_cache.metered(run),
             None => run(),
         };
+        view.is_quiet = false;
         noting.into_iter().for_each(|(keys, journal)| keys.note(&reply, view, journal));
         let weight = reply.weight();
         view.work().charge(steps_of_pages().saturating_sub(page_steps) + weight);

@@ -64,6 +64,8 @@ pub struct View<'a> {
     pub(crate) is_draining: bool,
     /// The running command puts popped elements back. It has no client to try again, so it is never refused for memory.
     pub(crate) is_returning: bool,
+    /// The running command is [quiet](crate::call::Call::is_quiet).
+    pub(crate) is_quiet: bool,
     /// The id of the running command's loan.
     pub(crate) loan: Option<LoanId>,
     pub(crate) conversion: Conversion,
@@ -90,6 +92,8 @@ struct Slot {
     key: Bytes,
     item: Option<Item>,
     is_changed: bool,
+    /// Whether a command that is not quiet has changed the key.
+    is_loud: bool,
     writes: u32,
 }
 
@@ -213,6 +217,7 @@ impl<'a> View<'a> {
             needs_room: false,
             is_draining: false,
             is_returning: false,
+            is_quiet: false,
             loan: None,
             conversion: Conversion::AtOnce,
             has_scanned: false,
@@ -288,9 +293,15 @@ impl<'a> View<'a> {
         }
         self.slots.iter_mut().filter_map(|slot| {
             self.changed_bytes -= slot.changed_bytes();
+            slot.is_loud = false;
             let is_changed = std::mem::take(&mut slot.is_changed);
             is_changed.then(|| (slot.key.clone(), slot.item.as_ref().map(Item::stored)))
         })
+    }
+
+    /// The keys that only quiet commands have changed.
+    pub(crate) fn quiet_keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.slots.iter().filter(|slot| slot.is_changed && !slot.is_loud).map(|slot| &slot.key)
     }
 
     /// The keys that commands have written, each with the kind of its value or none if it is deleted.
@@ -469,6 +480,7 @@ impl<'a> View<'a> {
             change(&mut entries);
             return self.put(key, Item::collection(kind, entries, None));
         };
+        slot.is_loud |= !self.is_quiet;
         slot.change(&mut self.changed_bytes, true, |item| {
             if let Some(Item { content: Content::Decoded(entries), .. }) = item {
                 change(entries);
@@ -614,7 +626,7 @@ impl<'a> View<'a> {
 
     /// Adds an absent key, and returns its index in `slots`.
     fn add_slot(&mut self, key: &Bytes) -> usize {
-        self.slots.push(Slot { key: key.clone(), item: None, is_changed: false, writes: 0 });
+        self.slots.push(Slot { key: key.clone(), item: None, is_changed: false, is_loud: false, writes: 0 });
         if self.slots.len() > UNINDEXED_KEYS_MAX {
             let unindexed = self.index.len()..self.slots.len();
             self.index.extend(unindexed.map(|at| (self.slots[at].key.clone(), at)));
@@ -626,6 +638,7 @@ impl<'a> View<'a> {
     #[inline]
     fn swap(&mut self, key: &Bytes, item: Option<Item>, is_changed: bool) -> Option<Item> {
         let at = self.place(key).unwrap_or_else(|| self.add_slot(key));
+        self.slots[at].is_loud |= is_changed && !self.is_quiet;
         self.slots[at].change(&mut self.changed_bytes, is_changed, |old| std::mem::replace(old, item))
     }
 }

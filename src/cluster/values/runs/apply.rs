@@ -10,7 +10,7 @@ use super::others::{Joined, Lent, Others, Outside};
 use super::pop::{Pop, Served};
 use super::progress::Collector;
 use super::scatter::versions;
-use crate::call::{Access, Call};
+use crate::call::Call;
 use crate::commands::{
     KEYSPACE_FULL, KeyIndex, Kind, Lack, Listings, Stored, TOO_MANY_PAGES, TOO_MUCH_WRITTEN, UNREPAIRED,
     View, add_integers, integer, is_over_budget, reply_too_large,
@@ -106,7 +106,7 @@ struct State<'a> {
 #[derive(Clone, Copy, Debug, Default)]
 struct Note {
     is_changed: bool,
-    /// Whether a command that is not [quiet](Call::is_quiet) may have changed the key.
+    /// Whether a command that is not [quiet](Call::is_quiet) has changed the key.
     is_loud: bool,
     /// The key's open working copy, as an index into [`State::views`].
     view: Option<u32>,
@@ -372,7 +372,6 @@ impl<'a> State<'a> {
             self.views.len() as u32 - 1
         });
         self.notes[place].view = Some(at);
-        self.notes[place].is_loud |= writes && !call.is_quiet();
         let (key, view) = (&self.batch.keys[place].key, &mut self.views[at as usize].0);
         let checkpoint =
             (writes && view.may_reply_at_length(key, call.args.len())).then(|| view.checkpoint(key));
@@ -552,10 +551,10 @@ impl<'a> State<'a> {
                 }
             };
         }
-        let is_loud = calls.iter().any(|call| call.access() != Access::Read && !call.is_quiet());
+        let quiet: BTreeSet<_> = view.quiet_keys().cloned().collect();
         for (key, stored) in view.take_changes() {
             if let Ok(at) = places.binary_search_by_key(&&key, |&(place, _)| self.key(place)) {
-                self.store_as(is_loud, places[at].0, places[at].1.revoke(stored));
+                self.store_as(!quiet.contains(&key), places[at].0, places[at].1.revoke(stored));
             }
         }
         Ok(())
@@ -631,10 +630,10 @@ impl<'a> State<'a> {
     fn close(&mut self, place: usize) {
         let Some(at) = self.notes[place].view.take() else { return };
         let (view, reprieve) = &mut self.views[at as usize];
+        let is_loud = view.quiet_keys().next().is_none();
         let change = view.take_changes().next().map(|(_, stored)| reprieve.revoke(stored));
         if let Some(stored) = change {
-            // `call` has noted whether its commands are quiet.
-            self.store_as(false, place, stored);
+            self.store_as(is_loud, place, stored);
         }
     }
 

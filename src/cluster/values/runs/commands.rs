@@ -13,7 +13,7 @@ use crate::table::Flags;
 use bytes::Bytes;
 use gtstore_protocol::limits::{LARGE_VALUE_BYTES_MAX, REDIS_BATCH_BYTES, REDIS_TRANSACTION_KEYS_MAX};
 use gtstore_protocol::ring::hash_slot;
-use gtstore_protocol::types::SectorId;
+use gtstore_protocol::types::{KeyspaceId, SectorId};
 use gtstore_protocol::wire::client::Action;
 use gtstore_protocol::wire::codec::{Cursor, Writer};
 use gtstore_protocol::wire::field::Field;
@@ -41,6 +41,8 @@ pub struct Commands {
     /// Whether the commands need a place in the order of messages: a PUBLISH is among them, or their client is
     /// subscribed.
     pub is_announced: bool,
+    /// For a MULTI after WATCH: the keyspace in which its guards hold.
+    pub watched_in: Option<KeyspaceId>,
 }
 
 /// One command, or one MULTI.
@@ -257,6 +259,7 @@ impl Commands {
         self.texts.clear();
         (self.first, self.in_order_until, self.run_max) = (0, 0, None);
         (self.is_announced, self.is_long) = (false, false);
+        self.watched_in = None;
     }
 
     /// The number of commands that are not done.

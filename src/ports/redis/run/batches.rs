@@ -13,7 +13,7 @@
 use super::Runner;
 use super::ask::Ask;
 use super::errors::{REPLY_LOST, UNEXPECTED, refusal};
-use super::flights::{Flights, Owner};
+use super::flights::{Binding, Flights, Owner};
 use super::invariants::ensure;
 use super::io::{Database, JobId, Local, Replies, id_of};
 use super::lone;
@@ -239,6 +239,12 @@ impl Batches {
         }
     }
 
+    /// Takes back a batch whose keyspace a flush has replaced, and batches its commands anew.
+    pub(super) fn take_back(&mut self, batch_id: usize) {
+        let SentBatch { runs, .. } = self.take_sent(batch_id);
+        self.arrived.extend(runs.into_iter().map(|run| run.submission));
+    }
+
     /// Takes the final refusal of a batch.
     pub(super) fn refuse(&mut self, batch_id: usize, reason: Rejection) {
         let SentBatch { mut runs, .. } = self.take_sent(batch_id);
@@ -336,6 +342,9 @@ impl Batches {
         }
         let first = first_run(&submission.database, &submission.commands, cx.local, cx.local.time.is_some());
         let Some(RoutedRun { route, run }) = first else { return self.end(submission, None) };
+        if submission.commands.watched_in.is_some_and(|keyspace| keyspace != route.keyspace) {
+            return self.end(submission, Some(Replies::Same(1, Reply::NilArray)));
+        }
         if run.count < submission.commands.len()
             && !run.writes
             && let Some(split) = Split::of(&submission, route.keyspace, cx.local)
@@ -412,7 +421,7 @@ impl Queue {
             let key = address(route.group, sectors, id_of(local.node), batch_id as u32);
             Ask::reserved(&first.database, &key, draft.seal(seed))
         });
-        cx.flights.start(ask, Owner::Batch(batch_id));
+        cx.flights.start(ask, Owner::Batch(batch_id), Binding::To(route.keyspace));
         let sent_at = local.node.command_clock().map(|_| local.now.mono);
         in_flight.insert(SentBatch { route, seed, runs: std::mem::take(&mut self.runs), lone_us, sent_at });
         self.in_flight += 1;

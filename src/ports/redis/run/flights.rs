@@ -68,6 +68,8 @@ struct Flight {
     id: Option<RequestId>,
     /// The keyspaces that the request's databases had when it was last sent.
     keyspaces: Option<Keyspaces>,
+    /// Whether the request must not go to other keyspaces than those.
+    is_bound: bool,
     attempts: Attempts,
     /// When the request was first sent, or seen to be held back. Unlike `attempts.started`, this is never put off.
     due_since: Option<Instant>,
@@ -96,6 +98,17 @@ struct Refused {
 pub(super) struct Failed {
     pub(super) owner: Owner,
     pub(super) reason: Rejection,
+    /// Whether it has had no effect, and its database is now another keyspace than the one that it is bound to.
+    pub(super) is_outdated: bool,
+}
+
+/// The keyspaces to which a request may be sent, while a flush replaces those of its databases.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Binding {
+    Any,
+    /// Those that its databases have now.
+    Present,
+    To(KeyspaceId),
 }
 
 impl Flights {
@@ -123,13 +136,17 @@ impl Flights {
         RequestId(u64::from(self.sends) << 32 | at as u64)
     }
 
-    pub(super) fn start(&mut self, ask: Ask, owner: Owner) {
+    pub(super) fn start(&mut self, ask: Ask, owner: Owner, binding: Binding) {
         let is_large = ask.command_bytes() > VALUE_BYTES_MAX;
         let at = self.flights.insert(Flight {
             ask,
             owner,
             id: None,
-            keyspaces: None,
+            keyspaces: match binding {
+                Binding::To(target) => Some(Keyspaces { target, others: Vec::new() }),
+                Binding::Any | Binding::Present => None,
+            },
+            is_bound: !matches!(binding, Binding::Any),
             attempts: Attempts::default(),
             due_since: None,
             is_given_up: false,
@@ -217,6 +234,10 @@ impl Flights {
             let is_stopped = self.is_halted || *is_given_up;
             match if is_stopped { Err(Rejection::NoQuorum) } else { self.find_keyspace(at, local.table) } {
                 Ok(keyspace) => requests.extend(self.request(at, keyspace, local)),
+                Err(reason @ Rejection::Sealed) => {
+                    let owner = self.remove(at);
+                    self.failed.push(Failed { owner, reason, is_outdated: true });
+                }
                 Err(reason) => self.pause_or_fail(at, reason, false, local),
             }
         }
@@ -275,10 +296,10 @@ impl Flights {
     }
 
     /// The keyspace of a request, if all databases that it names exist. For a missing numbered database, it asks the
-    /// manager to create one.
+    /// manager to create one. `Sealed` says that a bound request's keyspace has been replaced.
     fn find_keyspace(&mut self, at: usize, table: Option<&Table>) -> Result<KeyspaceId, Rejection> {
         let table = table.ok_or(Rejection::NotServing { members: 0, needed: 1 })?;
-        let Flight { ask: Ask { database, key, what }, keyspaces: last, attempts, .. } =
+        let Flight { ask: Ask { database, key, what }, keyspaces: last, is_bound, attempts, .. } =
             &mut self.flights[at];
         let mut find = |database: &Database| {
             let found = table.keyspace(database.keyspace()).map(|(id, _)| id);
@@ -294,8 +315,12 @@ impl Flights {
         let keyspace = find(database)?;
         // A write that may have been applied is not retried after a flush has replaced one of its keyspaces. The stored
         // result that would prevent a second execution may have gone with that keyspace.
-        if last.replace(Keyspaces { target: keyspace, others }) != *last && attempts.may_be_applied {
+        let before = last.replace(Keyspaces { target: keyspace, others });
+        if before != *last && attempts.may_be_applied {
             return Err(Rejection::Stopping);
+        }
+        if *is_bound && before.is_some() && before != *last {
+            return Err(Rejection::Sealed);
         }
         // The node lets this port use reserved keys, so the port itself must refuse a client's key that looks like one.
         let is_forbidden = keyspace.is_strong()
@@ -373,7 +398,7 @@ impl Flights {
             Ok(until) => drop(self.paused.insert((until, at))),
             Err(reason) => {
                 let owner = self.remove(at);
-                self.failed.push(Failed { owner, reason });
+                self.failed.push(Failed { owner, reason, is_outdated: false });
             }
         }
     }
@@ -405,6 +430,7 @@ mod tests {
             flights.start(
                 Ask { database: Database::Numbered(0), key: Key::new(), what },
                 Owner::Task { id: 0, place: 0 },
+                Binding::Any,
             );
             assert_eq!(flights.find_keyspace(0, Some(&table)), Ok(ids[0]));
 
@@ -422,7 +448,11 @@ mod tests {
             placement: Placement::Together,
         });
         let ask = Ask { database: Database::Numbered(0), key: Key::new(), what: What::Flush };
-        flights.start(ask.after_shortcut("address".into(), Action::Ttl), Owner::Task { id: 0, place: 0 });
+        flights.start(
+            ask.after_shortcut("address".into(), Action::Ttl),
+            Owner::Task { id: 0, place: 0 },
+            Binding::Any,
+        );
         let (at, id) = (flights.unsent.remove(0), flights.next_id(0));
         flights.flights[at].id = Some(id);
 
@@ -450,7 +480,11 @@ mod tests {
             placement: Placement::Spread,
         });
         let what = What::Reserved { encoded: vec![0; VALUE_BYTES_MAX + 1].into(), writes: true };
-        flights.start(Ask { database: Database::Numbered(0), key: Key::new(), what }, Owner::Batch(0));
+        flights.start(
+            Ask { database: Database::Numbered(0), key: Key::new(), what },
+            Owner::Batch(0),
+            Binding::Any,
+        );
         assert_eq!(flights.check_invariants(), Ok(()));
 
         flights.large_bytes -= 1;

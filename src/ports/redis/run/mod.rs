@@ -144,13 +144,14 @@ use direct::Direct;
 use errors::UNEXPECTED;
 use eventual::Eventual;
 use failover::Failover;
-use flights::{Failed, Flights, Owner};
+use flights::{Binding, Failed, Flights, Owner};
 use general::general_task;
 use gtstore_protocol::limits::{FRAME_BYTES_FREE, REDIS_KEY_REPLY_BYTES_MAX};
 use gtstore_protocol::machine::earliest;
 use gtstore_protocol::memory::Budget;
+use gtstore_protocol::mutant::Mutant;
 use gtstore_protocol::splitmix::SplitMix;
-use gtstore_protocol::types::{Instant, Key, RequestId, Shard};
+use gtstore_protocol::types::{Instant, Key, KeyspaceId, RequestId, Shard};
 use gtstore_protocol::wire::client::{DataReply, DataResult, Rejection};
 use gtstore_protocol::wire::local::{FailedOver, Flushed, KeyPage, LocalRequest};
 use gtstore_protocol::wire::peer::{Awaited, Spot};
@@ -236,6 +237,8 @@ struct Running {
     /// See [`Job::Announced`] and [`Done::spot`].
     is_announced: bool,
     spot: Option<Spot>,
+    /// See [`Commands::watched_in`].
+    watched_in: Option<KeyspaceId>,
 }
 
 impl Runner {
@@ -273,6 +276,8 @@ impl Runner {
 
     fn start(&mut self, job_id: JobId, job: Job, is_announced: bool) {
         self.open_jobs += usize::from(!matches!(job, Job::Abandon | Job::Announced(_)));
+        let watched_in =
+            if let Job::Exec(_, watched) = &job { watched.first().and_then(|it| it.keyspace) } else { None };
         let task: Result<Box<dyn Task>, Reply> = match job {
             Job::Announced(job) => return self.start(job_id, *job, true),
             Job::Commands(database, mut commands) => {
@@ -306,7 +311,11 @@ impl Runner {
             Job::Exec(calls, watched) => Ok(Direct::task(Work { calls, watched, form: Form::Exec })),
         };
         match task {
-            Ok(task) => self.spawn(job_id, task, None, is_announced),
+            Ok(task) => {
+                let running = self.spawn(job_id, task, None);
+                running.is_announced = is_announced;
+                running.watched_in = watched_in;
+            }
             Err(reply) => self.done.push(Done::untimed(job_id, Outcome::Reply(reply))),
         }
     }
@@ -322,8 +331,9 @@ impl Runner {
             if self.may_resume() {
                 self.resume();
             }
-            while let Some(Failed { owner, reason }) = self.flights.failed.pop() {
+            while let Some(Failed { owner, reason, is_outdated }) = self.flights.failed.pop() {
                 match owner {
+                    Owner::Batch(batch_id) if is_outdated => self.batches.take_back(batch_id),
                     Owner::Batch(batch_id) => self.batches.refuse(batch_id, reason),
                     Owner::Task { id, place } => self.collect(id, place, Err(reason)),
                 }
@@ -420,7 +430,7 @@ impl Runner {
             match (reply_to, replies) {
                 (ReplyTo::Job(job_id), None) if let Some(work) = Work::first_of(&database, &commands) => {
                     let is_announced = commands.is_announced;
-                    self.spawn(job_id, general_task(work), Some(commands), is_announced);
+                    self.spawn(job_id, general_task(work), Some(commands)).is_announced = is_announced;
                 }
                 (ReplyTo::Job(job_id), replies) => {
                     let replies = replies.unwrap_or(Replies::Same(1, UNEXPECTED));
@@ -443,13 +453,7 @@ impl Runner {
         self.batches.ended = ended;
     }
 
-    fn spawn(
-        &mut self,
-        job_id: JobId,
-        task: Box<dyn Task>,
-        commands: Option<Box<Commands>>,
-        is_announced: bool,
-    ) {
+    fn spawn(&mut self, job_id: JobId, task: Box<dyn Task>, commands: Option<Box<Commands>>) -> &mut Running {
         let running = Running {
             job_id,
             task,
@@ -466,16 +470,20 @@ impl Runner {
             failure: None,
             is_abandoned: false,
             spent: Spent::default(),
-            is_announced,
+            is_announced: false,
             spot: None,
+            watched_in: None,
         };
-        self.ready.push_back(self.tasks.insert(running));
+        let id = self.tasks.insert(running);
+        self.ready.push_back(id);
+        &mut self.tasks[id]
     }
 
     fn step(&mut self, id: usize, local: &Local<'_>) {
         let (now, seed) = (local.now.mono, self.random.draw());
         let running = &mut self.tasks[id];
         let age_ms = now.micros_since(*running.started.get_or_insert(now)) / 1000;
+        running.watched_in.take_if(|_| local.node.is_planted(Mutant::WatchPastFlush));
         running.earlier_bytes += std::mem::take(&mut running.bytes);
         let answers = running.answers.drain(..).flatten().collect();
         let answers = running.failure.take().map_or(Ok(answers), Err);
@@ -555,6 +563,7 @@ impl Runner {
     fn start_run(&mut self, id: usize, mut submission: Submission) {
         let running = &mut self.tasks[id];
         submission.commands.is_announced = running.is_announced;
+        submission.commands.watched_in = running.watched_in;
         running.answers.push(None);
         running.in_flight = 1;
         self.batches.push(submission);
@@ -582,7 +591,8 @@ impl Runner {
         let running = &mut self.tasks[id];
         for (place, ask) in running.unsent.by_ref().take(if running.failure.is_some() { 0 } else { count }) {
             running.in_flight += 1;
-            self.flights.start(ask, Owner::Task { id, place });
+            let binding = if running.watched_in.is_some() { Binding::Present } else { Binding::Any };
+            self.flights.start(ask, Owner::Task { id, place }, binding);
         }
         if running.in_flight == 0 {
             self.ready.push_back(id);

@@ -68,7 +68,7 @@ impl Runner {
             renewal.keys.retain(|(_, number)| is_live(number));
             if !renewal.keys.is_empty() {
                 self.open_jobs += 1;
-                self.spawn(JOB, Box::new(renewal.clone()), None, false);
+                self.spawn(JOB, Box::new(renewal.clone()), None);
                 self.renewals.push(renewal, now);
             }
         }

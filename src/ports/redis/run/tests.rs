@@ -281,7 +281,7 @@ fn entries_are_the_last_reply_if_the_outcome_for_a_later_stream_is_unknown() {
         let work = Work::of(Database::default(), call("XREADGROUP GROUP g c NOACK STREAMS a b > >"));
         let task = Box::new(streams::StreamByStream::of(&work).unwrap());
         stage.runner.open_jobs += 1;
-        stage.runner.spawn(JobId { conn: ConnId(0), number: 0 }, task, None, false);
+        stage.runner.spawn(JobId { conn: ConnId(0), number: 0 }, task, None);
         stage.advance();
         let asks_second_stream = (0..100).any(|_| {
             stage.serve();

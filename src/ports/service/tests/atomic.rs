@@ -202,6 +202,23 @@ fn a_flush_takes_keys_of_all_kinds_and_fails_only_the_watches_of_those_that_exis
 }
 
 #[test]
+fn an_exec_that_waits_while_its_database_is_replaced_does_not_run() {
+    shows(Mutant::WatchPastFlush, "*-1", |stage| {
+        let client = start(stage, 3, "WATCH key");
+        assert_eq!([stage.next(client), run(stage, "SET key 1")], ["+OK"; 2]);
+        assert_eq!([stage.ask(client, "MULTI"), stage.ask(client, "SET key 2")], ["+OK", "+QUEUED"]);
+        let seal = Edit::Seal("redis-0".to_owned());
+        stage.cluster.change_table(|table| table.edit_keyspace(KeyspaceId::FIRST_STRONG, &seal).unwrap());
+        stage.send(client, "EXEC");
+        stage.pass(20);
+        stage
+            .cluster
+            .change_table(|table| assert!(table.replace_keyspace(KeyspaceId::FIRST_STRONG).is_some()));
+        stage.next(client)
+    });
+}
+
+#[test]
 fn a_key_that_is_renamed_is_listed_under_one_of_its_names() {
     for (read, right) in [("KEYS *", "*1500"), ("EVAL return(#redis.call('keys','*')) 0", ":1500")] {
         shows(Mutant::ListInPages, right, |stage| {
@@ -353,6 +370,9 @@ fn the_commands_of_consumer_groups_fail_no_watch() {
                 [run(stage, "XACK jobs all 1-0"), run(stage, "XGROUP DELCONSUMER jobs all one")],
                 [":1"; 2]
             );
+            let script = "EVAL redis.call('set','other',1)return(redis.call('xack','jobs','all','3-0')) 0";
+            run(stage, "XREADGROUP GROUP all two COUNT 1 STREAMS jobs >");
+            assert_eq!(run(stage, script), ":1");
         })
     });
 }
