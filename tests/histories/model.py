@@ -139,7 +139,9 @@ class Redis:
                 replies: list[Reply] = []
                 for line in rest[int(keys) :]:
                     if line != "OR":
-                        replies.append(self.run(line.split()))
+                        reply = self.run(line.split())
+                        # Lua has only doubles.
+                        replies.append(int(float(reply)) if isinstance(reply, int) else reply)
                     elif replies[-1] not in (None, 0):
                         break
                 return replies

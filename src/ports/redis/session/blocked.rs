@@ -339,10 +339,14 @@ pub(super) fn land(cx: &mut Context<'_>, reply: Reply) -> Option<Reply> {
             blocked.plan(Step::Pop, now);
         }
         // A key exists. Its leader wakes this client at once, unless an earlier waiter is due the element. If no wakeup
-        // comes in time, pop anyway.
+        // comes in time, pop anyway. A command that has never found its keys empty does not time out before that.
         Step::Look | Step::Poll if reply == Reply::OK => {
+            let turn_end = now.after_ms(WAITER_TURN_MS);
+            if !blocked.has_found_nothing {
+                blocked.until = blocked.until.max(turn_end);
+            }
             blocked.has_slept = true;
-            blocked.plan(Step::ForcedPop, now.after_ms(WAITER_TURN_MS));
+            blocked.plan(Step::ForcedPop, turn_end);
         }
         step @ (Step::Check | Step::Pop | Step::ForcedPop)
             if is_nothing || (is_retyped && step == Step::ForcedPop) =>

@@ -395,3 +395,17 @@ fn an_entry_that_is_added_between_two_acknowledgements_fails_a_watch() {
         })
     });
 }
+
+#[test]
+fn a_pop_does_not_time_out_beside_an_element_that_an_earlier_waiter_has_yet_to_take() {
+    let mut stage = stage(Planted::NONE);
+    let first = start(&mut stage, 3, "BLPOP jobs 0");
+    stage.pass(100);
+    stage.cluster.hold(|(_, from, to)| (from, to) == (1, 3));
+    assert_eq!(run(&mut stage, "RPUSH jobs one"), ":1");
+    let second = start(&mut stage, 2, "BLPOP jobs 0.002");
+    stage.pass(20);
+    assert_eq!([stage.heard(second), run(&mut stage, "LLEN jobs")], ["", ":1"]);
+    stage.cluster.hold(|_| false);
+    assert_eq!([stage.next(first), stage.next(second)], ["*2 jobs one", "*-1"]);
+}
