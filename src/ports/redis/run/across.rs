@@ -276,8 +276,8 @@ impl Across {
     }
 
     fn try_works(&mut self, cx: &TaskContext<'_>) -> Result<Next, Reply> {
-        if self.works[0].is_flushed(cx) {
-            return Ok(Next::Done(Reply::NilArray));
+        if let Some(reply) = self.works[0].reply_if_flushed(cx) {
+            return Ok(Next::Done(reply));
         }
         if let Some(pause) = self.works[0].await_time(cx)? {
             return Ok(pause);

@@ -17,7 +17,7 @@ pub(super) struct Direct {
 impl Task for Direct {
     fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         match answers.map_err(refusal)?.pop() {
-            None if self.work.is_flushed(cx) => Ok(Next::Done(Reply::NilArray)),
+            None if let Some(reply) = self.work.reply_if_flushed(cx) => Ok(Next::Done(reply)),
             None => Ok(Next::Run(self.database.clone(), self.work.commands())),
             Some(Answer::Run(None)) => Ok(Next::Become(general_task(std::mem::take(&mut self.work)))),
             Some(Answer::Run(Some(reply))) => Ok(Next::Done(reply)),

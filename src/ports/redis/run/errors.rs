@@ -27,6 +27,10 @@ pub(super) const TOO_MANY_ROUNDS: Reply = Fate::Transient.fixed_error(
      recurs, use fewer keys, declare them, or give them one hash tag",
 );
 
+pub(super) const WATCH_LOST: Reply = Reply::fixed_error(
+    "EXECABORT Transaction discarded because the database was replaced after WATCH, as by a large FLUSHDB; try again",
+);
+
 pub(super) const FLUSH_UNKNOWN: Reply = Fate::Unknown.fixed_error(
     "ERR outcome unknown: the manager has not confirmed the flush, and may yet carry it out; the database takes \
      no writes until that is decided; see `gtstore health`",

@@ -125,8 +125,8 @@ impl Multi {
             let DatabaseCall { database, call } = only.ok_or_else(|| needs_strong("multi"))?;
             return Ok(Next::Become(Box::new(Eventual::new(database, call, false))));
         }
-        if self.work.is_flushed(cx) {
-            return Ok(Next::Done(Reply::NilArray));
+        if let Some(reply) = self.work.reply_if_flushed(cx) {
+            return Ok(Next::Done(reply));
         }
         // A leader would refuse a key that is too long. So execute the commands at this node instead, on fetched copies
         // of the keys, where such a key reads as missing.

@@ -1,7 +1,7 @@
 //! Commands that must take effect together: those of a MULTI, or one that names several keys.
 
 use super::ask::Ask;
-use super::errors::NO_TIME;
+use super::errors::{NO_TIME, WATCH_LOST};
 use super::io::{Database, DatabaseCall, Watched};
 use super::task::{Next, TaskContext};
 use crate::limits::REDIS_PAUSE_MS_MAX;
@@ -103,9 +103,14 @@ impl Work {
         guards
     }
 
-    /// Whether the database of a watched key has been replaced since, as by a large flush.
-    pub(super) fn is_flushed(&self, cx: &TaskContext<'_>) -> bool {
-        self.watched.iter().any(|watched| watched.keyspace != cx.local.keyspace_of(&watched.database))
+    /// The reply to EXEC if the database of a watched key has been replaced since, as by a large flush. A key that had
+    /// a value has changed then. Of one that was absent, nobody knows any more whether it was written.
+    pub(super) fn reply_if_flushed(&self, cx: &TaskContext<'_>) -> Option<Reply> {
+        let is_flushed = |watched: &&Watched| watched.keyspace != cx.local.keyspace_of(&watched.database);
+        let mut flushed = self.watched.iter().filter(is_flushed).peekable();
+        flushed.peek()?;
+        let has_changed = flushed.any(|watched| matches!(watched.mark, Mark::Value { .. }));
+        Some(if has_changed { Reply::NilArray } else { WATCH_LOST })
     }
 
     pub(super) fn writes(&self) -> bool {
