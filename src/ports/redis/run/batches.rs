@@ -343,7 +343,7 @@ impl Batches {
         let first = first_run(&submission.database, &submission.commands, cx.local, cx.local.time.is_some());
         let Some(RoutedRun { route, run }) = first else { return self.end(submission, None) };
         if submission.commands.watched_in.is_some_and(|keyspace| keyspace != route.keyspace) {
-            return self.end(submission, Some(Replies::Same(1, Reply::NilArray)));
+            return self.end(submission, None);
         }
         if run.count < submission.commands.len()
             && !run.writes

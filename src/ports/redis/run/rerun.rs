@@ -30,6 +30,9 @@ pub(super) struct Rerun {
 impl Task for Rerun {
     fn step(&mut self, answers: Answers, cx: &TaskContext<'_>) -> Result<Next, Reply> {
         let obstacle = match answers.map_err(refusal)?.pop() {
+            None | Some(Answer::Run(None)) if let Some(reply) = self.work.reply_if_flushed(cx) => {
+                return Ok(Next::Done(reply));
+            }
             None => return Ok(Next::LastRun(self.database.clone(), self.commands())),
             Some(Answer::Run(Some(error))) if error == Reply::fixed_error(UNREPAIRED) => {
                 Fate::Transient.fixed_error(UNREPAIRED)

@@ -203,7 +203,7 @@ fn a_flush_takes_keys_of_all_kinds_and_fails_only_the_watches_of_those_that_exis
 
 #[test]
 fn an_exec_that_waits_while_its_database_is_replaced_does_not_run() {
-    shows(Mutant::WatchPastFlush, "*-1", |stage| {
+    shows(Mutant::WatchPastFlush, "-EXECABORT", |stage| {
         let client = start(stage, 3, "WATCH key");
         assert_eq!([stage.next(client), run(stage, "SET key 1")], ["+OK"; 2]);
         assert_eq!([stage.ask(client, "MULTI"), stage.ask(client, "SET key 2")], ["+OK", "+QUEUED"]);
@@ -214,7 +214,7 @@ fn an_exec_that_waits_while_its_database_is_replaced_does_not_run() {
         stage
             .cluster
             .change_table(|table| assert!(table.replace_keyspace(KeyspaceId::FIRST_STRONG).is_some()));
-        stage.next(client)
+        stage.next(client).split(' ').next().unwrap().to_owned()
     });
 }
 
