@@ -447,14 +447,15 @@ impl<'a> State<'a> {
         let planted = self.setting.planted;
         for (at, &(place, mark)) in multi.guards.iter().enumerate() {
             self.close(place);
-            let later = match (mark, multi.quiet.get(at)) {
-                (Mark::Value { version, expiry_ms }, Some(Some(quiet))) if quiet.contains(&version) => {
-                    Mark::Value { version: *quiet.end(), expiry_ms }
+            // The quiet versions may end with one that is undecided, and that a read does not see yet.
+            let is_same = |held: &Held| match (mark, multi.quiet.get(at)) {
+                (Mark::Value { version, expiry_ms }, Some(Some(quiet)))
+                    if quiet.contains(&version) && quiet.contains(&held.version) =>
+                {
+                    held.is_unchanged_since(Mark::Value { version: held.version, expiry_ms }, planted)
                 }
-                _ => mark,
+                _ => held.is_unchanged_since(mark, planted),
             };
-            let is_same =
-                |held: &Held| [mark, later].into_iter().any(|it| held.is_unchanged_since(it, planted));
             let Note { is_changed, is_loud, .. } = self.notes[place];
             let holds = !(is_changed && is_loud) && self.held[place].as_ref().is_some_and(is_same);
             if !holds && !planted.is(Mutant::IgnoreGuard) {

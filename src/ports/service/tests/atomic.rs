@@ -378,6 +378,24 @@ fn the_commands_of_consumer_groups_fail_no_watch() {
 }
 
 #[test]
+fn an_undecided_command_of_a_group_fails_no_watch_of_a_multi_that_reads() {
+    let mut stage = stage(Planted::NONE);
+    for command in ["XADD jobs 1 f v", "XADD jobs 2 f v", "XGROUP CREATE jobs all 0"] {
+        run(&mut stage, command);
+    }
+    let client = start(&mut stage, 1, "WATCH jobs");
+    assert_eq!([stage.next(client), stage.ask(client, "MULTI")], ["+OK"; 2]);
+    run(&mut stage, "XREADGROUP GROUP all one COUNT 2 STREAMS jobs >");
+    stage.cluster.hold(|(_, from, to)| from == 1 && to != 1);
+    start(&mut stage, 1, "XACK jobs all 1-0");
+    stage.pass(20);
+    stage.send(client, "EXEC");
+    stage.pass(20);
+    stage.cluster.hold(|_| false);
+    assert_eq!(stage.next(client), "*0");
+}
+
+#[test]
 fn a_stream_that_is_deleted_and_made_anew_by_a_group_fails_a_watch() {
     let reply = exec_after(&mut stage(Planted::NONE), "XLEN jobs", |stage| {
         assert_eq!(["DEL jobs", "XGROUP CREATE jobs all $ MKSTREAM"].map(|it| run(stage, it)), [":1", "+OK"]);
