@@ -130,6 +130,8 @@ impl Channels {
     /// will repeat it.
     pub(super) fn on_post(&mut self, requester: Requester, from: NodeId, post: Post, env: &mut Env) {
         self.follow_table(env);
+        // Notifications from before the first subscriber are not announced, and so must not pass its new filter.
+        self.take_news(env);
         post.interest.iter().for_each(|interest| self.adopt(interest.notify, env));
         if let Some(link) = self.links.get_mut(&from).filter(|_| from != HERE) {
             let events = take_post(link, (from, post), Some(requester), &self.interest.filter, &env.base);
