@@ -37,6 +37,8 @@ fn a_node_that_found_its_log_damaged_says_so_and_is_filled_again_once_all_other_
     for key in 0..20 {
         cluster.store().put(format!("key{key}"), format!("value of key{key}.")).unwrap();
     }
+    // A put is answered when two owners have it, and the second node's copy is needed below.
+    wait_until("all copies are equal", || unequal_keys(&cluster).is_empty().then_some(()));
     cluster.kill_all();
     damage(&cluster.nodes[0].dir, b"value of key7.");
     let addr = cluster.nodes[0].addr();
